@@ -36,6 +36,10 @@ class Facts:
     def contents(self, action):
         """Return the quantities by line that left in the parcel, or None for its recorded contents."""
 
+    def tracking(self, action):
+        """Return the tracking number that the parcel left with, or "" for that of its recorded label."""
+        return f"T{action.parcel}" if action.needs_tracking else ""
+
     def counted(self, action):
         """Return the units of `action.sku` at `action.warehouse`, including those in packed parcels."""
         raise AssertionError(f"advice: this test cannot count stock for {action}")
@@ -186,7 +190,7 @@ _COMMANDS = {
     ActionName.WITHDRAW_REFUND: _by_number(WithdrawRefund),
     ActionName.REPEAT_EDIT: lambda _, action, facts: facts.lost_edit(action),
     ActionName.REPORT_SHIPPED: lambda order, action, facts: c.ShipParcel(
-        order, parcel=action.parcel, lines=facts.contents(action)
+        order, parcel=action.parcel, lines=facts.contents(action), tracking=facts.tracking(action)
     ),
     ActionName.UNPACK_PARCEL: lambda order, action, _: c.UnpackParcel(order, parcel=action.parcel),
     ActionName.SET_PARCEL_DETAILS: lambda order, action, _: c.SetParcelDetails(

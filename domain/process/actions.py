@@ -103,6 +103,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
     - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
+    - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
     - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
     """
 
@@ -122,6 +123,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     quantity: int = 0
     delivery: str = ""
     service: str = ""
+    needs_tracking: bool = False
     when: Condition | None = None
     then_dismiss: bool = False
 
@@ -142,6 +144,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "amount": major_units(self.amount.amount, self.amount.currency) if self.amount else "",
             "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
             "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
+            "tracking": "--tracking NUMBER" if self.needs_tracking else "",
             "warehouse": self.warehouse or "WAREHOUSE",
             "sku": shell_quote_id(self.sku),
             "quantity": self.quantity,
@@ -183,7 +186,7 @@ _COMMANDS = {
     ActionName.REFUND_ALL: "payments refund {order} --all",
     ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
     ActionName.REVIEW_FAILED_REFUNDS: "dlq list {order_filter} step=refund",
-    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY",
+    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY {tracking}",
     ActionName.UNPACK_PARCEL: "parcels unpack {order} {parcel_option}",
     ActionName.SET_PARCEL_DETAILS: "parcels set-details {order} {parcel_option} --weight-g GRAMS",
     ActionName.RECORD_DELIVERED: "orders parcel {order} {parcel} delivered",

@@ -73,6 +73,12 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: PLR0911 - one ca
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+    if reason is not HoldReason.RECOVERY and (shipped := unrecorded_parcels(view)):
+        action = (
+            f"Parcel {shipped[0]} has shipped after the backup, so cancelling the whole order would refund it. Cancel "
+            "only the goods that must not ship, then release this hold."
+        )
+        return action, (release,)
     if name == STATUS_HOLD and view.process.shop.last_read:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
@@ -136,7 +142,13 @@ def _label_advice(view: OrderView, release: Action) -> Advice:
 
 
 def _reports_if_left(view: OrderView, parcels: Iterable[int]) -> list[Action]:
-    return [Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=n, when=Condition.PARCEL_LEFT) for n in parcels]
+    return [_report(view, number, when=Condition.PARCEL_LEFT) for number in parcels]
+
+
+def _report(view: OrderView, number: int, when: Condition | None = None) -> Action:
+    parcel = view.fulfillments[number]
+    lacks_label = parcel.needs_label() and not parcel.tracking
+    return Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, needs_tracking=lacks_label, when=when)
 
 
 def _recovery_advice(view: OrderView, release: Action) -> Advice:
@@ -144,12 +156,12 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:
     if paid_edit := _lost_paid_edit(view):
         return _lost_edit_advice(view, paid_edit, release)
     if numbers := unrecorded_parcels(view):
-        if exceeds_lost_capture(view, numbers[0]):
+        if numbers[0] in view.fulfillments and any(exceeds_lost_capture(view, number) for number in numbers):
             action = (
-                f"Parcel {numbers[0]} has shipped with only a part of its present contents. Report the units that "
-                "left, or repeat a lost cancellation of the others. Then release the order."
+                f"Parcel {numbers[0]} has shipped, but less was captured than the parcels are now worth. Report the "
+                "units that left, or repeat a lost cancellation of the others. Then release the order."
             )
-            return action, (Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=numbers[0]),)
+            return action, (_report(view, numbers[0]),)
         action = (
             f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
             "backup, then release the order. That records the parcel as shipped, with all the units that it then "
@@ -203,8 +215,9 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
         f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "
         f"any other lost change. Then release the order. A release without the edit {goods} and {money}."
     )
+    repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
-    return action, (Action(ActionName.REPEAT_EDIT, view.order_id, number=number), cancel, release)
+    return action, (repeat, release) if unrecorded_parcels(view) else (repeat, cancel, release)
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:

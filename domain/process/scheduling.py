@@ -18,6 +18,7 @@ from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
+from orderwright.domain.process.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.ordinals import (
     ReturnEmail,
@@ -333,8 +334,10 @@ def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
 def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the hold timers, and an allocation job that pauses the order's backorders."""
     order = view.order
+    # An expired hold cancels and refunds the unshipped goods, which after a restore may have left.
+    may_have_shipped = HoldReason.RECOVERY in order.holds or unrecorded_parcels(view)
     for hold in order.holds.values():
-        if hold.until is not None:
+        if hold.until is not None and not may_have_shipped:
             yield _job(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
     yield from _backorder_pause_jobs(view)
 

@@ -1,18 +1,26 @@
 """Random histories of one order, restored from a backup that was taken at any moment."""
 
 import json
+import re
+from collections import Counter
 from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass
 from datetime import timedelta
 
-from hypothesis import example, given
+from hypothesis import example, given, note
 from hypothesis import strategies as st
 from msgspec import structs
 
 from orderwright import commands as c
+from orderwright.application.commands.command import OrderCommand
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import Policy
+from orderwright.domain.process import Policy, steps
+from orderwright.domain.process.actions import ActionName, Condition
+from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.payment_balance import balance
-from orderwright.domain.values import OrderLine
+from orderwright.domain.process.steps.definitions import is_payment
+from orderwright.domain.values import OrderLine, by_line
+from tests.clerk import Clerk, Facts
 from tests.domain.examples import eur
 from tests.recovery.shop import STRIPE, RestorableShop
 from tests.servers.stripe import MULTICAPTURE
@@ -28,6 +36,8 @@ COMMANDS = {
     "ship 1": c.ShipParcel("o1", parcel=1),
     "ship 2": c.ShipParcel("o1", parcel=2),
 }
+CALL_TABLES = ("authorizations", "captures", "voids", "refunds", "labels", "scans", "picks")
+PARCEL_KEY = re.compile(":(label|pick):")
 EXPIRED_LOOKUPS = {"inquiry_ttl_s": None}
 actions = st.lists(st.sampled_from([*COMMANDS, "cups arrive", "a pot arrives", "a week passes"]), max_size=7)
 behaviors = st.sampled_from(
@@ -66,6 +76,82 @@ def shipped_units(shop):
     return by_warehouse or sum(labels[row["tracking"]] for row in shop.ledger("scans"))
 
 
+def units_that_left(view, sender):
+    """Return the quantities by line that have left, or that a warehouse service has agreed to ship."""
+    parcels = [parcel for parcel in view.fulfillments.values() if not parcel.stood_down]
+    left = [parcel for parcel in parcels if parcel.handed_over or (sender == "service" and parcel.pick)]
+    return by_line(units for parcel in left for units in parcel.units)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResolveCall(OrderCommand):
+    """Record what `dlq resolve` records. Without a reference, the call did not happen."""
+
+    operation, records = "resolve", ()
+
+    job: JobKey
+    reference: str
+
+    def stock_streams(self, view):
+        return steps.stock_to_conclude(view, self.job)
+
+    def decide(self, view, context):
+        return steps.resolve_manually(view, self.job, bool(self.reference), self.reference, context).changes
+
+
+class Records(Facts):
+    """What the shop's own records say about the time before the restore. `left` also counts later manual shipments."""
+
+    def __init__(self, shop):
+        self.shop, self.before = shop, shop.view("o1")
+        self.left = units_that_left(self.before, shop.policy.sender)
+        self.refunded = money(shop)[1]
+
+    def is_true(self, action):
+        match action.when:
+            case Condition.PARCEL_LEFT:
+                return bool(self.contents(action))
+            case Condition.CANCELLED_AFTER_BACKUP:
+                return bool(self.before.order.cancelled) and not self.before.has_unshipped_goods()
+            case _:
+                return False
+
+    def contents(self, action):
+        view = self.shop.view("o1")
+        parcel = view.fulfillments[action.parcel]
+        if parcel.handed_over:
+            return dict(by_line(parcel.units))
+        recorded = by_line(units for other in view.fulfillments.values() if other.handed_over for units in other.units)
+        return dict((self.left - recorded) & by_line(parcel.units))
+
+    def tracking(self, action):
+        parcel = self.before.fulfillments.get(action.parcel)
+        return (parcel and parcel.tracking) or super().tracking(action)
+
+    def prepare(self, item, action):
+        """Repeat the lost cancellations of single cups, for which an item has no action."""
+        if action.name is ActionName.RELEASE_HOLD and action.hold == "RECOVERY":
+            cancelled = by_line(self.before.order.cancelled) - by_line(self.shop.view("o1").order.cancelled)
+            if cancelled:
+                self.shop.do(c.CancelOrder("o1", lines=dict(cancelled)))
+
+    def resolve_expired_calls(self):
+        """Look up each call whose key has expired in the provider's own records."""
+        for job in self.shop.store.runs():
+            if job.state == "dead" and job.key.order_id == "o1" and "KeyExpired" in job.last_error:
+                view = self.shop.view("o1")
+                key = view.payment.open.key if is_payment(job.key.step) else view.fulfillments[job.key.part].open_key
+                rows = [row for table in CALL_TABLES for row in self.shop.ledger(table) if row["key"] == key]
+                reference = rows and (rows[0].get("reference") or rows[0].get("scan_id") or rows[0]["tracking"])
+                self.shop.do(ResolveCall("o1", job=job.key, reference=reference or ""))
+
+    def ship_the_pick_list(self):
+        for number, parcel in self.shop.view("o1").fulfillments.items():
+            if parcel.picking and self.shop.policy.sender == "person" and not self.shop.holds():
+                self.shop.do(c.ShipParcel("o1", parcel=number))
+                self.left += by_line(parcel.units)
+
+
 @contextmanager
 def restored(*, payment, sender, behavior, stocked, history, moment, with_command):
     base = Policy(one_capture="one_capture" in behavior) if payment == "simulator" else STRIPE
@@ -85,7 +171,7 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
         for action in history:
             act(shop, action)
         positions = [start, *(position for position in shop.commit_positions() if position > start)]
-        refunded = money(shop)[1]
+        records = Records(shop)
 
         shop.restore((positions[moment % len(positions)], shop.clock.now))
         if with_command:
@@ -95,7 +181,7 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
         act(shop, "cups arrive")
         act(shop, "a pot arrives")
         act(shop, "a week passes")
-        yield shop, refunded
+        yield shop, records
 
 
 @given(
@@ -116,24 +202,77 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
     moment=0,
     with_command=True,
 )
+@example(  # the backup has neither stock nor a parcel for the goods that left
+    payment="prepaid",
+    sender="carrier",
+    behavior=EXPIRED_LOOKUPS,
+    stocked=[],
+    history=["refund", "cups arrive", "a week passes", "refund", "cups arrive"],
+    moment=59,
+    with_command=True,
+)
+@example(  # a hold in the backup expires after the goods have left
+    payment="simulator",
+    sender="carrier",
+    behavior={"soft_decline_share": 1.0},
+    stocked=["a pot arrives"],
+    history=["release", "a week passes", "a pot arrives", "cups arrive"],
+    moment=21,
+    with_command=True,
+)
+@example(  # a parcel that was withdrawn in the backup has left
+    payment="saved card",
+    sender="service",
+    behavior={"short_share": 0.5},
+    stocked=["a pot arrives", "cups arrive"],
+    history=["cups arrive", "ship 2", "cancel", "a pot arrives", "a pot arrives"],
+    moment=18,
+    with_command=True,
+)
+@example(  # only the second of two lost parcels exceeds the captures
+    payment="saved card",
+    sender="service",
+    behavior={"short_share": 0.5},
+    stocked=["a pot arrives", "cups arrive"],
+    history=["a pot arrives", "refund", "ship 2"],
+    moment=7,
+    with_command=False,
+)
 def test_nothing_is_charged_refunded_or_shipped_twice(**scenario):
-    with restored(**scenario) as (shop, refunded_before):
-        check(shop, refunded_before)
+    with restored(**scenario) as (shop, records):
+        check(shop, records.refunded)
         if scenario["behavior"] is EXPIRED_LOOKUPS:
-            return  # the operator has to find out what happened
-        act(shop, "release")
-        act(shop, "a week passes")
-        check(shop, refunded_before)
+            records.resolve_expired_calls()
+            shop.recover()  # the goods have arrived again, so it can create the parcels that may have left
+        clerk = Clerk(shop, records, log=note)
+        for _ in range(2):
+            waiting = clerk.work_through("o1")
+            records.ship_the_pick_list()
+            act(shop, "a week passes")
+            check(shop, records.refunded, may_repeat_parcel_keys=scenario["behavior"] is EXPIRED_LOOKUPS)
+        assert waiting == []
+        check_goods_and_refunds(shop, records, clerk, goodwill=100 * scenario["history"].count("refund"))
 
 
-def check(shop, refunded_before):
+def check_goods_and_refunds(shop, records, clerk, goodwill):
+    """Check that no unit left twice, and that no money went back for goods that the customer has."""
+    left = records.left | units_that_left(shop.view("o1"), shop.policy.sender)
+    assert left <= Counter({1: 3, 2: 1})
+    value = 1000 * left[1] // 3 + 3000 * left[2] + 499 * bool(left)
+    captured, refunded = money(shop)
+    assert refunded + clerk.paid_back.total() <= goodwill + max(0, captured - value)
+
+
+def check(shop, refunded_before, *, may_repeat_parcel_keys=False):
+    """A service that has forgotten an unused label or a cancelled pick gets its key again after the release."""
     view, (captured, refunded) = shop.view("o1"), money(shop)
-    assert shop.repeated_keys() == []
+    assert [key for key in shop.repeated_keys() if not (may_repeat_parcel_keys and PARCEL_KEY.search(key))] == []
     assert all("Retry this job only if" in reason or "KeyExpired" in reason for reason in shop.dead_letters().values())
     assert captured <= TOTAL
     assert shipped_units(shop) <= UNITS
     refunded_labels = {row["tracking"] for row in shop.ledger("labels") if row["refunded_at"]}
-    assert not any(parcel.tracking in refunded_labels for parcel in view.fulfillments.values() if parcel.handed_over)
+    as_planned = [parcel for parcel in view.fulfillments.values() if parcel.handed_over and not parcel.accepted]
+    assert not any(parcel.tracking in refunded_labels for parcel in as_planned)
     assert refunded == refunded_before or view.order.cancelled or view.payment.refunds
     if view.process.recovery.checks:  # without the command, an order is checked only before its next job
         assert (balance(view).received, balance(view).refunded) == (captured, refunded)

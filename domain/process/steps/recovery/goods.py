@@ -29,7 +29,7 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.recovery.draft import Call, Draft
 from orderwright.domain.process.steps.surplus_acceptance import accept_units
-from orderwright.domain.process.surplus import cancelled_surplus
+from orderwright.domain.process.surplus import cancelled_surplus, owed_surplus
 from orderwright.domain.stock import ConfirmShipped
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
 from orderwright.domain.values import Money
@@ -77,16 +77,22 @@ def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
 
 
 def record_charged_surplus(draft: Draft) -> Draft:
-    """Accept the cancelled units that a lost capture paid for exactly. Otherwise a worker would refund that capture."""
+    """Accept the cancelled or withdrawn units that a lost capture paid for exactly.
+
+    Otherwise a worker would refund that capture, or ship the units again.
+    """
     for call, amount in _captures(draft):
         number, parcel = call.job.part, draft.view.fulfillments.get(call.job.part)
-        if not draft.view.order.cancelled or (parcel and not parcel.stood_down):
+        may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled
+        if not may_be_surplus:
             continue
         trial, savepoint = draft.copy(), draft.context.stock.savepoint()
         if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
             trial.apply(
                 departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
             )
+        for source, units in owed_surplus(trial.view).items():
+            trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=False)[1])
         for source, units in cancelled_surplus(trial.view).items():
             trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=True)[1])
         charged = trial.view.fulfillments.get(number)
@@ -258,12 +264,14 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
 def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:
     """Yield the parcels that shipped after a lost label refund or pick cancellation, or in place of such a parcel.
 
-    An edit causes both calls, and the capture does not show an edit that was free or paid outside the gateway.
+    An edit causes both calls, and the capture does not show an edit that was free or paid outside the gateway. A
+    refused pick explains the refund of its label.
     """
     known = before.view.fulfillments
     pending = {parcel.open_key for parcel in known.values() if parcel.open}
     reversals = [*before.of_step(Step.REFUND_LABEL), *before.of_step(Step.STAND_DOWN)]
-    changed = {call.job.part for call in reversals if call.key not in pending}
+    refused = {call.job.part for call in before.of_step(Step.PICK) if isinstance(call.answer, outside.Refused)}
+    changed = {call.job.part for call in reversals if call.key not in pending} - refused
     for number, parcel in view.fulfillments.items():
         is_replacement = number not in known and any(other < number for other in changed)
         if parcel.handed_over and (number in changed or is_replacement):
