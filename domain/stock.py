@@ -112,6 +112,16 @@ class StockCounted(Event, frozen=True, kw_only=True):
     at: datetime
 
 
+class StockCountRequested(Event, frozen=True, kw_only=True):
+    """The quantity on hand may be too high, because units of the transfer `delivery` may have been booked twice.
+
+    The needs-attention list has a stock check until staff record a count that they took at or after `at`.
+    """
+
+    delivery: str
+    at: datetime
+
+
 class StockExpected(Event, frozen=True, kw_only=True):
     """An inbound delivery of `quantity` units was announced or changed. `outstanding` of them have not arrived yet.
 
@@ -151,7 +161,15 @@ class StockTransferred(Event, frozen=True, kw_only=True):
     at: datetime
 
 
-BookingEvent = StockReceived | StockAdjusted | StockCounted | StockExpected | IncomingStockCancelled | StockTransferred
+BookingEvent = (
+    StockReceived
+    | StockAdjusted
+    | StockCounted
+    | StockCountRequested
+    | StockExpected
+    | IncomingStockCancelled
+    | StockTransferred
+)
 """The events that record what staff or suppliers did, as opposed to order processing."""
 StockEvent = BookingEvent | StockAllocated | StockBackordered | BackorderWithdrawn | AllocationReleased | StockShipped
 
@@ -591,7 +609,7 @@ class Ledger:
                 self._set_incoming(delivery, None)
             case StockCounted():
                 self._counted_at = event.counted_at
-            case StockAdjusted() | StockTransferred():
+            case StockAdjusted() | StockCountRequested() | StockTransferred():
                 pass
             case _:
                 assert_never(event)

@@ -12,7 +12,15 @@ from msgspec import Struct
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.stock import StockAdjusted, StockCounted, StockEvent, StockShipped, StockTransferred, movements
+from orderwright.domain.stock import (
+    StockAdjusted,
+    StockCounted,
+    StockEvent,
+    StockReceived,
+    StockShipped,
+    StockTransferred,
+    movements,
+)
 
 LARGE_LOSS = 20
 LARGE_GAIN = 100
@@ -24,13 +32,13 @@ _Correction = StockTransferred | StockAdjusted
 class Comparison(Struct, frozen=True, kw_only=True):
     """`recorded` was on hand at the time of the count. `since` holds the later movements by kind.
 
-    `arrived` units of transfers were booked after the count.
+    `arrived` is the ID of a transfer whose units were added after the count, if there is one.
     """
 
     recorded: int
     difference: int
     since: Counter[str]
-    arrived: int = 0
+    arrived: str = ""
 
     def on_hand(self) -> int:
         """Return the quantity on hand once the difference is booked."""
@@ -46,8 +54,6 @@ class Comparison(Struct, frozen=True, kw_only=True):
             return f"the change from {self.recorded} to {counted} is unusually large"
         if self.difference * self.since["adjusted"] > 0:
             return f"an adjustment of {self.since['adjusted']:+} after the count may already cover this difference"
-        if self.difference > 0 and self.arrived:
-            return f"the count may include {self.arrived} unit(s) of a transfer that were booked after it"
         return ""
 
 
@@ -61,13 +67,14 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     Raises `CommandRefused` if there is a later count, or if more units have left since than were counted.
     """
     since = Counter[str]()
-    arrived = 0
+    arrived = ""
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(f"a later count, of {format_time(event.counted_at)}, is already recorded", field="at")
         if (recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)) > at:
             since.update(movements(event))
-            arrived += max(0, movements(event).get("transferred", 0))
+            if isinstance(event, StockReceived | StockTransferred) and movements(event)["transferred"] > 0:
+                arrived = event.delivery
             if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
                 since["adjusted"] -= event.difference
     if counted + since.total() < 0:

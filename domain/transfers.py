@@ -1,8 +1,8 @@
 """Follow the units of one transfer through the stock of all warehouses, so that each is booked exactly once.
 
 A unit that has not been received is in transit, written off as lost, or recorded as back at its origin. A receipt under
-the transfer's ID takes its units from there, at whichever warehouse they turn up. If a count may have booked them
-already, nobody can tell from the records, so the command is refused.
+the transfer's ID takes its units from there, at whichever warehouse they turn up. If the records cannot show whether
+a warehouse's stock includes units twice, the command is booked and requests a count at that warehouse.
 """
 
 from collections import Counter
@@ -17,7 +17,7 @@ from orderwright.domain.stock import (
     IncomingStockCancelled,
     StockAdjusted,
     StockCounted,
-    StockEvent,
+    StockCountRequested,
     StockExpected,
     StockReceived,
     StockTransferred,
@@ -29,10 +29,10 @@ class Transfer:
     """One SKU of a transfer. `first` announced it at `destination`, and `latest` last changed that announcement.
 
     `sent` is the number of units that the origin has sent and not taken back. `found` holds the units that each
-    warehouse has booked without taking them from the transfer, since it left or was cancelled.
+    warehouse has booked since the transfer left, without taking them from it. `is_origin_reduced` says whether the
+    origin has written off any units since the cancellation.
     """
 
-    sku: str
     destination: str
     first: StockExpected
     latest: StockExpected | None = None
@@ -40,15 +40,19 @@ class Transfer:
     outstanding: int = 0
     cancellation: IncomingStockCancelled | None = None
     found: Counter[str] = field(default_factory=Counter)
-    is_origin_recounted: bool = False
+    is_origin_reduced: bool = False
 
-    def apply(self, warehouse: str, event: StockEvent) -> None:
+    def apply(self, warehouse: str, event: BookingEvent) -> None:
         """Apply the SKU's next event at any warehouse."""
-        if isinstance(event, StockCounted):
-            self._apply_count(warehouse, event)
-        if getattr(event, "delivery", None) != self.first.delivery:
-            return
         match event:
+            case StockCounted():
+                if self.latest and event.counted_at >= self.first.at:
+                    self.found[warehouse] = max(0, self.found[warehouse] + event.difference)
+            case StockAdjusted():
+                if self.cancellation and warehouse == self.first.origin and event.quantity < 0:
+                    self.is_origin_reduced = True
+            case _ if event.delivery != self.first.delivery:
+                pass
             case StockTransferred() if warehouse == self.first.origin:
                 self.sent += event.quantity
             case StockExpected() if warehouse == self.destination and event.origin:
@@ -61,7 +65,6 @@ class Transfer:
             case IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
                 self.outstanding = 0
                 self.cancellation = event
-                self.found.clear()
             case _:
                 pass
 
@@ -71,54 +74,44 @@ class Transfer:
         return self.outstanding + taken_back
 
     def receive(self, warehouse: str, quantity: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
-        """Return the events of a receipt, each with its warehouse. Raises `CommandRefused`."""
-        origin, delivery = self.first.origin, self.first.delivery
-        units = min(quantity, self.unreceived())
-        if units and self.cancellation and not self.cancellation.lost:
-            self._require_recount(warehouse)
-            units = 0
-        receipt = warehouse, StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=units)
-        if not units:
-            return [receipt]
-        self.require_not_found(warehouse)
+        """Return the events of a receipt, each with its warehouse. The receipt is last. Raises `CommandRefused`."""
+        origin = self.first.origin
+        delivery = self.first.delivery
+        is_returned = self.cancellation is not None and not self.cancellation.lost
+        if is_returned and warehouse == origin and not self.is_origin_reduced:
+            raise CommandRefused(
+                f"transfer {delivery} has already put its units back at {origin}; count the SKU there if its stock is "
+                "wrong",
+                field="delivery",
+            )
+        taken = 0 if is_returned else min(quantity, self.unreceived())
+        doubtful = set[str]()
+        if self.found[warehouse]:
+            doubtful.add(warehouse)
+        if quantity > taken:
+            doubtful.add(origin)  # its stock can still include the other units
+        request = StockCountRequested(delivery=delivery, at=at)
+        requests = [(name, request) for name in sorted(doubtful)]
+        corrections = self._redirect(warehouse, taken, by=by, at=at) if taken else []
+        receipt = StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
+        return [*requests, *corrections, (warehouse, receipt)]
+
+    def _redirect(self, warehouse: str, units: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
+        """Return the events that send units to `warehouse` if they were lost or on their way to another one."""
+        origin = self.first.origin
+        delivery = self.first.delivery
         resent = StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
         if self.cancellation:
             recovered = StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
-            return [(origin, recovered), (origin, resent), receipt]
+            return [(origin, recovered), (origin, resent)]
         if warehouse == self.destination:
-            return [receipt]
+            return []
         before = self.latest or self.first
         rest = replace(before, quantity=before.quantity - units, outstanding=self.outstanding - units, by=by, at=at)
         taken_back = replace(resent, quantity=-units, destination=self.destination)
-        return [(self.destination, rest), (origin, taken_back), (origin, resent), receipt]
+        return [(self.destination, rest), (origin, taken_back), (origin, resent)]
 
-    def require_not_found(self, warehouse: str) -> None:
-        """Refuse to add units of the transfer to a warehouse that may have booked them already."""
-        if not self.found[warehouse]:
-            return
-        name = self.first.delivery
-        if self.cancellation:
-            advice = f"{name} is already written off, so count {self.sku} at {warehouse} instead"
-        else:
-            advice = f"cancel {name} as lost, then receive under its ID only the units that are not booked yet"
-        raise CommandRefused(
-            f"a count or receipt has added {self.found[warehouse]} x {self.sku} at {warehouse}, which may be units of "
-            f"transfer {name}; {advice}",
-            field="delivery",
-        )
 
-    def _require_recount(self, warehouse: str) -> None:
-        """The origin's stock includes the returned units until a count there shows otherwise."""
-        origin = self.first.origin
-        booked = f"transfer {self.first.delivery} has already put {self.unreceived()} x {self.sku} back at {origin}"
-        if warehouse == origin:
-            raise CommandRefused(f"{booked}; count the SKU there if its stock is wrong", field="delivery")
-        if not self.is_origin_recounted:
-            raise CommandRefused(f"{booked}; count the SKU there before you receive it here", field="delivery")
-
-    def _apply_count(self, warehouse: str, count: StockCounted) -> None:
-        if self.latest is None or count.counted_at < self.first.at:
-            return  # the units had not left yet
-        self.found[warehouse] = max(0, self.found[warehouse] + count.difference)
-        if warehouse == self.first.origin and self.cancellation:
-            self.is_origin_recounted = count.counted_at >= self.cancellation.at
+def count_notice(sku: str, warehouse: str) -> str:
+    """Explain a `StockCountRequested` to the operator whose command caused it."""
+    return f"the stock of {sku} at {warehouse} may now be too high, so count it there"

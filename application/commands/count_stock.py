@@ -17,6 +17,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process.steps.context import by_sku
 from orderwright.domain.stock_count import Comparison, compare
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
+from orderwright.domain.transfers import count_notice
 
 MAX_AGE = timedelta(days=31)
 MAX_CLOCK_SKEW = timedelta(minutes=1)
@@ -36,8 +37,7 @@ class CountStock(StockQuantityCommand):
         at: When they were counted, with a time zone and at most 31 days ago. The default is now.
         packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
             recorded as packed. If false, the units of those parcels are added to the count.
-        confirm: Apply the count even if the change is unusually large, or if a later adjustment or transfer may
-            already cover it.
+        confirm: Apply the count even if the change is unusually large, or if a later adjustment may already cover it.
     """
 
     operation = "count"
@@ -130,8 +130,13 @@ class CountHistory:
         )
         adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
         warnings = _warnings(comparison, stock, is_new=not context.stock.version(stream))
+        changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
+        if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
+            request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
+            changes.insert(0, stocks.Record(event=request))  # a repeated command is compared with its last event
+            warnings.append(count_notice(count.sku, count.warehouse))
         plan = StockPlan(
-            changes=[(stream, adjust), (stream, stocks.Record(event=counted))],
+            changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *warnings]),
             based_on={stream: context.stock.version(stream)},
             counted_parcels={

@@ -22,6 +22,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.transfers import count_notice
 
 MAX_YEARS_AWAY = 5
 
@@ -154,7 +155,7 @@ class CancelIncomingStock(StockCommand):
         sku: The product's SKU.
         delivery: The delivery's ID.
         lost: Required for a transfer. If true, the units are written off at the warehouse that sent them. If false,
-            they are back in its stock, which is refused if a count there may have added them already.
+            they are back in its stock, with a stock check if a count there may have added them already.
     """
 
     operation = "cancel-incoming"
@@ -199,9 +200,6 @@ class CancelIncomingStock(StockCommand):
         if self.lost is not None and not incoming.origin:
             raise CommandRefused(f"applies only to a transfer, but {self.delivery} comes from a supplier", field="lost")
         based_on = {stream: context.stock.version(stream)}
-        if history and not self.lost and (transfer := history.find(self)):
-            transfer.require_not_found(incoming.origin)
-            based_on[self.stream(incoming.origin)] = history.versions[self.stream(incoming.origin)]
         units, by, at = incoming.outstanding, context.actor, context.now
         event = stocks.IncomingStockCancelled(
             delivery=self.delivery, quantity=units, lost=bool(self.lost), by=by, at=at
@@ -212,7 +210,16 @@ class CancelIncomingStock(StockCommand):
         if self.lost:
             loss = stocks.Adjust(quantity=-units, reason=f"lost in transfer {self.delivery}", by=by, at=at)
             changes.append((self.stream(incoming.origin), loss))
-        return StockPlan(changes, based_on=based_on)
+        notice = ""
+        if history and not self.lost:
+            origin = self.stream(incoming.origin)
+            transfer = history.find(self)
+            based_on[origin] = history.version(origin)
+            if transfer and transfer.found[incoming.origin]:
+                request = stocks.StockCountRequested(delivery=self.delivery, at=at)
+                changes.append((origin, stocks.Record(event=request)))
+                notice = count_notice(self.sku, incoming.origin)
+        return StockPlan(changes, notice, based_on)
 
     def conflict(self, earlier: stocks.IncomingStockCancelled) -> str:
         if earlier.lost == bool(self.lost):

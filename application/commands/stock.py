@@ -21,6 +21,7 @@ from orderwright.application.submission import parse_note
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.transfers import count_notice
 
 MAX_DELIVERY_ITEMS = 10_000
 
@@ -77,8 +78,8 @@ class ReceiveStock(StockQuantityCommand):
 
     Workers then allocate the units to backordered orders. They do so immediately, unless the `consolidation_window_s`
     setting specifies a delay. The units reduce those that are expected or in transit under the same delivery ID.
-    Units of a transfer can arrive at any warehouse, even after they were written off as lost. The command is refused if
-    a count may have added them already.
+    Units of a transfer can arrive at any warehouse, even after they were written off as lost. If a count may have
+    added them already, or if more arrive than were sent, the needs-attention list gets a stock check.
 
     Args:
         warehouse: The warehouse ID.
@@ -168,18 +169,23 @@ def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: Stoc
         receive = stocks.Receive(quantity=receipt.quantity, delivery=receipt.delivery, at=context.now)
         notice = _unexpected_units(receipt, context, is_announced=bool(history.announcements))
         return StockPlan([(receipt.stream(), receive)], notice)
-    surplus = positive(receipt.quantity, "quantity") - transfer.unreceived()
-    notice = ""
+    quantity = positive(receipt.quantity, "quantity")
+    surplus = quantity - transfer.unreceived()
+    origin = transfer.first.origin
+    notices = []
     if surplus > 0:
-        notice = f"{surplus} x {receipt.sku} arrived beyond the expected units, so count it at {transfer.first.origin}"
+        notices.append(f"{surplus} x {receipt.sku} arrived beyond the expected units, so count it at {origin}")
     elif transfer.destination != receipt.warehouse:
-        notice = f"{receipt.sku} of transfer {receipt.delivery} was sent to {transfer.destination}"
+        notices.append(f"{receipt.sku} of transfer {receipt.delivery} was sent to {transfer.destination}")
     changes = []
-    for warehouse, event in transfer.receive(receipt.warehouse, receipt.quantity, by=context.actor, at=context.now):
+    for warehouse, event in transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now):
         history.apply(receipt.stream(warehouse), event)
         changes.append((receipt.stream(warehouse), stocks.Record(event=event, has_left=True)))
-    based_on = {stream: history.versions[stream] for stream, _ in changes}
-    return StockPlan(changes, notice, based_on)
+        is_explained = surplus > 0 and warehouse == origin
+        if isinstance(event, stocks.StockCountRequested) and not is_explained:
+            notices.append(count_notice(receipt.sku, warehouse))
+    based_on = {stream: history.version(stream) for stream, _ in changes}
+    return StockPlan(changes, "; ".join(notices), based_on)
 
 
 def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:

@@ -1,13 +1,13 @@
 """Read what has happened to the transfers that a receipt or a cancellation may concern."""
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 from orderwright.application.commands.stock_command import StockCommand, StockContext
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import StockEvent, StockReceived
+from orderwright.domain.stock import BookingEvent, StockReceived
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.domain.transfers import Transfer
 
@@ -18,51 +18,74 @@ class TransferHistory:
     def __init__(self, delivery: str, commands: Sequence[StockCommand], context: StockContext) -> None:
         self._delivery = delivery
         self._stock = context.stock
-        self.announcements = context.store.stock.announcements(delivery)
+        self._store = context.store.stock
         self._transfers = defaultdict[str, list[Transfer]](list)
-        skus = {command.sku for command in commands}
+        self._versions = dict[str, int]()
+        self._received_earlier = Counter[tuple[str, str]]()
+        self.announcements = self._store.announcements(delivery)
         for stream, first in self.announcements.items():
-            warehouse, sku = _warehouse_and_sku(stream)
-            if first.origin and sku in skus:
-                self._transfers[sku].append(Transfer(sku=sku, destination=warehouse, first=first))
-        times = dict[str, datetime]()
-        for command in commands:
-            for transfer in self._transfers[command.sku]:
-                for stream in map(command.stream, (command.warehouse, transfer.destination, transfer.first.origin)):
-                    times[stream] = min(transfer.first.at, times.get(stream, transfer.first.at))
-        self.versions = dict(context.store.stock.versions_before(times)) if times else {}
-        rows = context.store.read(self.versions) if times else ()
-        for row in sorted(rows, key=lambda row: row.position):
-            self.versions[row.stream] = row.version
-            self.apply(row.stream, row.event)
-        pairs = [(stream, delivery) for stream in times if stream not in self.announcements]
-        self._received_earlier = Counter(context.store.stock.received(pairs) if pairs else {})
-        for row in rows:
-            if isinstance(row.event, StockReceived):
-                self._received_earlier[row.stream, row.event.delivery] -= row.event.quantity
+            if first.origin:
+                warehouse, sku = _warehouse_and_sku(stream)
+                self._transfers[sku].append(Transfer(destination=warehouse, first=first))
+        if departures := self._departures(commands):
+            self._replay(departures)
 
-    def apply(self, stream: str, event: StockEvent) -> None:
+    def apply(self, stream: str, event: BookingEvent) -> None:
         """Apply a stored event, or one that an earlier command of the batch will store."""
         warehouse, sku = _warehouse_and_sku(stream)
         for transfer in self._transfers[sku]:
             transfer.apply(warehouse, event)
 
+    def version(self, stream: str) -> int:
+        """Return a version up to which this history includes all bookings of the stream."""
+        return self._stock.version(stream) if stream in self._stock else self._versions[stream]
+
     def find(self, command: StockCommand) -> Transfer | None:
-        """Return the transfer whose units the command's warehouse gets. Raises `CommandRefused` if that is unclear."""
+        """Return the transfer whose units the command's warehouse gets, if the log shows one.
+
+        Raises `CommandRefused` if the units would stay in transit, because they can be from several transfers.
+        """
         stream = command.stream()
         announced = self._stock[stream].incoming.get(self._delivery) or self.announcements.get(stream)
-        if (announced and not announced.origin) or self._received_earlier[stream, self._delivery] > 0:
-            return None  # a supplier uses the same ID
+        is_from_supplier = announced is not None and not announced.origin
+        if is_from_supplier or self._received_earlier[stream, self._delivery] > 0:
+            return None
         transfers = self._transfers[command.sku]
         unfinished = [transfer for transfer in transfers if transfer.unreceived()]
-        candidates = [transfer for transfer in unfinished if transfer.destination == command.warehouse] or unfinished
-        if len(candidates) > 1:
+        addressed = [transfer for transfer in unfinished if transfer.destination == command.warehouse]
+        candidates = addressed or unfinished or transfers[:1]
+        if len(candidates) == 1:
+            return candidates[0]
+        if candidates and all(transfer.outstanding for transfer in candidates):
             raise CommandRefused(
                 f"several transfers of {command.sku} have this ID; receive the units at their destination, then "
                 f"transfer them to {command.warehouse}",
                 field="delivery",
             )
-        return next(iter(candidates or transfers), None)
+        return None
+
+    def _departures(self, commands: Sequence[StockCommand]) -> dict[str, datetime]:
+        """Return the streams that the commands can change, each with the time at which its first transfer left."""
+        times = dict[str, datetime]()
+        for command in commands:
+            for transfer in self._transfers[command.sku]:
+                left_at = transfer.first.at
+                for warehouse in (command.warehouse, transfer.destination, transfer.first.origin):
+                    stream = command.stream(warehouse)
+                    times[stream] = min(left_at, times.get(stream, left_at))
+        return times
+
+    def _replay(self, departures: Mapping[str, datetime]) -> None:
+        """Apply the bookings since these times. Earlier receipts under the ID were a supplier's."""
+        self._versions.update(self._store.versions_before(departures))
+        bookings = self._store.bookings(self._versions)
+        unannounced = [(stream, self._delivery) for stream in departures if stream not in self.announcements]
+        self._received_earlier.update(self._store.received(unannounced))
+        for stream, version, event in bookings:
+            self._versions[stream] = version
+            self.apply(stream, event)
+            if isinstance(event, StockReceived):
+                self._received_earlier[stream, event.delivery] -= event.quantity
 
 
 def _warehouse_and_sku(stream: str) -> tuple[str, str]:

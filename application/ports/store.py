@@ -17,7 +17,7 @@ from msgspec import Struct
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
-from orderwright.domain.stock import Stock, StockEvent, StockExpected
+from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 
 NO_STREAM = 0
 
@@ -227,6 +227,10 @@ class StockStore(Protocol):
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         """Return the version that each stream had just before the given time."""
+        ...
+
+    def bookings(self, after: Mapping[str, int]) -> Sequence[tuple[str, int, BookingEvent]]:
+        """Return the stream, version and event of each booking after the given versions, in global order."""
         ...
 
     def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:

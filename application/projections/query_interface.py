@@ -110,8 +110,9 @@ class AttentionRow(NamedTuple):
     """A problem that needs an operator's attention.
 
     Only the items of the `attention` read model and overdue deliveries are complete. The caller describes the others
-    from `subject`: an unknown SKU, a shop, the origin of a rejected message, or the dependency of a failed `step`. A
-    rejected message and a delivery have no `order_id`.
+    from `subject`: an unknown SKU, a shop, the origin of a rejected message, the dependency of a failed `step`, or the
+    stock stream of a requested count, whose `problem` is the transfer's ID. A rejected message, a delivery and a
+    requested count have no `order_id`.
     """
 
     kind: str

@@ -17,7 +17,10 @@ DeliveryKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class StockLevel:
-    """A stock level row. Fields are in column order, without the generated column."""
+    """A stock level row. Fields are in column order, without the generated column.
+
+    `count_requested_at` and `count_requested_for` are the time and the transfer of an open `StockCountRequested`.
+    """
 
     warehouse: str
     sku: str
@@ -31,6 +34,8 @@ class StockLevel:
     updated_at: datetime
     transferred: int = 0
     known: bool = False
+    count_requested_at: datetime | None = None
+    count_requested_for: str | None = None
 
 
 @dataclass(slots=True)
@@ -80,6 +85,7 @@ def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
         backorder_key = backorder_key_of(envelope)
         if backorder_key is None:
             _apply_movement(level, envelope)
+            _apply_count_request(level, envelope)
             if delivery_key := delivery_key_of(envelope):
                 before = rows.deliveries.get(delivery_key)
                 if (after := _delivery_after(delivery_key, before, envelope)) != before:
@@ -112,6 +118,18 @@ def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
             level.known |= not isinstance(event, stock.StockCounted)  # a count that finds units also adjusts
         case _:
             raise Poison(f"{envelope.stream}: {type(envelope.event).__name__} is not a stock event")
+
+
+def _apply_count_request(level: StockLevel, envelope: EventEnvelope) -> None:
+    match envelope.event:
+        case stock.StockCountRequested(delivery=delivery, at=at):
+            level.count_requested_at = at
+            level.count_requested_for = delivery
+        case stock.StockCounted(counted_at=at) if level.count_requested_at and at >= level.count_requested_at:
+            level.count_requested_at = None
+            level.count_requested_for = None
+        case _:
+            pass
 
 
 def _delivery_after(key: DeliveryKey, before: DeliveryRow | None, envelope: EventEnvelope) -> DeliveryRow | None:

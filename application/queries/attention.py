@@ -1,7 +1,7 @@
 """List the problems that need an operator's attention.
 
-The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers, overdue deliveries and
-order-specific problems such as payment disputes.
+The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers, overdue deliveries,
+requested stock counts and order-specific problems such as payment disputes.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -20,6 +20,7 @@ from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.actions import Action, ActionName
 from orderwright.domain.process.order_problems import Kind, unknown_sku_item
+from orderwright.domain.streams import warehouse_and_sku
 from orderwright.domain.values import Money
 
 MAX_LAG_S = 30.0
@@ -148,6 +149,12 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
     elif kind is Kind.UNKNOWN_SKU:
         item = unknown_sku_item(row.order_id, row.subject)
         problem, action, actions = item.problem, item.action, item.actions
+    elif kind is Kind.STOCK_CHECK and not row.order_id:
+        warehouse, sku = warehouse_and_sku(row.subject)
+        delivery = row.problem
+        problem = f"The stock of {decode_id(sku)} at {warehouse} may be too high after transfer {delivery}"
+        action = "Count the SKU there, because some units of the transfer may have been booked twice."
+        actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
     elif kind is Kind.SHOP_SYNC:
         action = (
             "Fix the cause; the connector then tries again. If you ship the order by hand, first complete it in the "

@@ -4,7 +4,7 @@ Unlike the differences of `reconcile_stock`, these do not mean that the records 
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import chain
 from typing import get_args
@@ -15,23 +15,27 @@ from orderwright.application.queries.point_in_time import HistoryStore, read_his
 from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ
 from orderwright.domain import stock as stocks
 from orderwright.domain.reconciliation.ledgers import Difference
-from orderwright.domain.reconciliation.orders import DOUBTFUL_TYPES, is_doubtful, order_differences
+from orderwright.domain.reconciliation.orders import CHECKED_AFTER, order_differences
 from orderwright.domain.reconciliation.transfers import TransferReconciler
 from orderwright.domain.streams import require_order_id, warehouse_and_sku
 
 
-def doubtful_orders(store: HistoryStore) -> set[str]:
-    """Return the IDs of all orders for which `reconcile_orders` can find a difference."""
-    rows = chain.from_iterable(read_history(store, DOUBTFUL_TYPES))
-    return {require_order_id(row.stream) for row in rows if is_doubtful(row.event)}
+def reconcile_goods(store: HistoryStore) -> Iterator[Difference]:
+    """Yield the differences of all orders and transfers."""
+    rows = chain.from_iterable(read_history(store, CHECKED_AFTER))
+    yield from reconcile_orders(store, (require_order_id(row.stream) for row in rows))
+    yield from reconcile_transfers(store)
 
 
-def reconcile_orders(store: HistoryStore, order_ids: Collection[str]) -> Iterator[Difference]:
-    """Yield the differences between what these orders asked for, were charged for and were sent."""
-    stocked_skus = {warehouse_and_sku(stream)[1] for stream in store.stock.versions()} if order_ids else set()
-    for batch in batches(sorted(order_ids), ORDERS_PER_READ):
-        for view in read_views(store, batch):
-            yield from order_differences(view, stocked_skus)
+def reconcile_orders(store: HistoryStore, order_ids: Iterable[str]) -> Iterator[Difference]:
+    """Yield the differences between what these orders asked for, were charged for and were sent. IDs may repeat."""
+    stocked_skus = {warehouse_and_sku(stream)[1] for stream in store.stock.versions()}
+    reported = set[str]()
+    for batch in batches(order_ids, ORDERS_PER_READ):
+        for view in read_views(store, sorted(set(batch) - reported)):
+            for difference in order_differences(view, stocked_skus):
+                reported.add(view.order_id)
+                yield difference
 
 
 def reconcile_transfers(store: HistoryStore, since: datetime | None = None) -> Iterator[Difference]:

@@ -12,7 +12,7 @@ from typing import Protocol
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
-from orderwright.application.queries.goods_reconciliation import doubtful_orders, reconcile_orders, reconcile_transfers
+from orderwright.application.queries.goods_reconciliation import reconcile_goods, reconcile_orders, reconcile_transfers
 from orderwright.application.queries.point_in_time import HistoryStore
 from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.payments import PaymentReconciler
@@ -68,9 +68,8 @@ class ReconciliationQuery:
         if since:
             recent = RecentStockReconciler(self.store, self.stock_store, since, on_progress)
             yield from recent.compare(counted)
-            orders = recent.doubtful_orders
+            yield from reconcile_orders(self.store, sorted(recent.orders_to_check))
+            yield from reconcile_transfers(self.store, since)
         else:
             yield from reconcile_stock(self.store, counted, on_progress=on_progress)
-            orders = doubtful_orders(self.store)
-        yield from reconcile_orders(self.store, orders)
-        yield from reconcile_transfers(self.store, since)
+            yield from reconcile_goods(self.store)

@@ -19,7 +19,7 @@ from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler
-from orderwright.domain.reconciliation.orders import is_doubtful
+from orderwright.domain.reconciliation.orders import CHECKED_AFTER
 from orderwright.domain.reconciliation.returns import ReturnReconciler
 from orderwright.domain.streams import is_stock_stream, order_id_of, order_of_key, require_order_id
 
@@ -30,14 +30,14 @@ LONGEST_TRANSACTION = timedelta(hours=1)
 class RecentStockReconciler:
     """One reconciliation of the stock and the returns since a time.
 
-    It also collects the period's `doubtful_orders`, whose goods need a closer look.
+    It also collects the period's `orders_to_check` for `reconcile_orders`.
     """
 
     store: ReconciliationStore
     stock: StockStore
     since: datetime
     on_progress: Progress = lambda _done, _total: None
-    doubtful_orders: set[str] = field(default_factory=set)
+    orders_to_check: set[str] = field(default_factory=set)
 
     def compare(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
         """Yield the differences. `counted` maps stock streams to counted units on hand."""
@@ -72,8 +72,8 @@ class RecentStockReconciler:
         for recorded in self._read_orders(orders):
             ledger.read(recorded.stream, recorded.event)
             lengths[require_order_id(recorded.stream)] += 1
-            if is_doubtful(recorded.event):
-                self.doubtful_orders.add(require_order_id(recorded.stream))
+            if isinstance(recorded.event, CHECKED_AFTER):
+                self.orders_to_check.add(require_order_id(recorded.stream))
         streams, cache = streams | ledger.used_streams, StockCache(self.stock, self.store.now, save_snapshots=False)
         cache.read(streams)
         book = cache.book(streams)

@@ -9,7 +9,8 @@ from collections.abc import Container, Iterator, Mapping
 
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderEdited, OrderPlaced
+from orderwright.domain.order import OrderClosed, OrderPlaced
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.order_problems import Kind, order_items
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import unbilled_surplus
@@ -17,37 +18,45 @@ from orderwright.domain.reconciliation.ledgers import Difference
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import OrderLine, by_line
 
-DOUBTFUL_TYPES = (OrderEdited, SentAnyway)
-
-
-def is_doubtful(event: object) -> bool:
-    """Return whether the event can lead to a difference. Orders without such an event need not be loaded."""
-    if isinstance(event, OrderEdited):
-        return any(line.digital for line in event.lines)
-    return isinstance(event, SentAnyway)
+CHECKED_AFTER = (OrderClosed, SentAnyway)
+"""An order without one of these events has no difference, so it need not be loaded."""
 
 
 def order_differences(view: OrderView, stocked_skus: Container[str]) -> Iterator[Difference]:
     """Yield the order's differences. `stocked_skus` are the SKUs that have stock records at any warehouse."""
-    if placed := view.order.placed:
+    placed = view.order.placed
+    if placed and view.order.closed:
         yield from _charged_but_not_sent(view, placed, stocked_skus)
+    if placed and any(parcel.sent_report for parcel in view.fulfillments.values()):
         yield from _duplicates(view, placed)
 
 
 def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Container[str]) -> Iterator[Difference]:
-    """Find the physical goods that replaced a download and were then delivered as one."""
+    """Find the charged physical units that were not cancelled and that no warehouse has sent."""
+    sent = frozenset(
+        parcel.created.fulfillment_id
+        for parcel in view.fulfillments.values()
+        if parcel.handed_over and parcel.created and parcel.created.warehouse
+    )
     lines = placed.lines_by_number()
-    charged = _charged(view)
-    downloads = {line.sku for line in lines.values() if line.digital and not line.edit}
-    for line in placed.lines:
-        ordered = _as_ordered(line, lines)
-        submitted = lines.get(ordered.replaces, ordered)
-        replaces_download = submitted.sku in downloads and ordered.sku not in downloads
-        if not (line.digital and replaces_download and line.sku in stocked_skus):
-            continue
-        if units := _unresolved(view, [line], charged[line.number]):
-            here = f"{units} x {decode_id(line.sku)} charged and delivered as a download"
-            yield _difference("charged but in no parcel", view, line, here, "the SKU is kept in a warehouse")
+    collected = view.payment.captured_total() + view.payment.prepaid_remainder()
+    for number, quantity in by_line(open_units(view.order, sent)).items():
+        line = lines[number]
+        is_physical = not line.digital or (line.sku in stocked_skus and _replaces_download(line, lines))
+        price_of_rest = placed.total.amount - line.amount * quantity // line.quantity
+        is_charged = collected > price_of_rest or number in _charged(view)
+        units = _unresolved(view, [line], quantity) if is_physical and is_charged else 0
+        if units:
+            here = f"{units} x {decode_id(line.sku)} charged"
+            yield _difference("charged but in no parcel", view, line, here, "not sent from a warehouse")
+
+
+def _replaces_download(line: OrderLine, lines: Mapping[int, OrderLine]) -> bool:
+    """Earlier releases marked every SKU that was swapped for a download as digital."""
+    downloads = {other.sku for other in lines.values() if other.digital and not other.edit}
+    ordered = _as_ordered(line, lines)
+    submitted = lines.get(ordered.replaces, ordered)
+    return submitted.sku in downloads and ordered.sku not in downloads
 
 
 def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:

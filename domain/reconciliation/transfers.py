@@ -32,6 +32,19 @@ class _Totals:
     def adds_up(self) -> bool:
         return not self.surplus and not self.unreceived and not self.in_transit.total()
 
+    def problem(self, counted_at: datetime | None) -> tuple[str, str] | None:
+        """Return the kind and the description of a difference, given the time of the origin's latest count."""
+        in_transit = self.in_transit.total()
+        is_counted_since_booking = counted_at is not None and counted_at >= self.booked_at
+        is_counted_since_end = counted_at is not None and counted_at >= self.changed_at and not in_transit
+        if self.unreceived != in_transit and not is_counted_since_end:
+            return "transfer total", f"{self.unreceived} sent and not received"
+        if self.surplus and in_transit:
+            return "received but in transit", f"{self.surplus} received elsewhere"
+        if self.surplus and not is_counted_since_booking:
+            return "transfer surplus", f"{self.surplus} more booked than sent"
+        return None
+
 
 @dataclass(slots=True)
 class TransferReconciler:
@@ -54,23 +67,19 @@ class TransferReconciler:
             self._counted_at[stream] = event.counted_at
         elif isinstance(event, stocks.StockAdjusted):
             self._write_off(sku, -event.quantity)
-        else:
+        elif not isinstance(event, stocks.StockCountRequested):
             self._read_delivery(stream, warehouse, sku, event)
 
     def differences(self) -> Iterator[tuple[tuple[str, str], Difference]]:
         """Yield each difference with its transfer's key."""
         for (sku, delivery), totals in sorted(self._transfers.items()):
-            stream, in_transit = stock_stream(totals.origin, sku), totals.in_transit.total()
-            counted_at = self._counted_at.get(stream)
-            if totals.unreceived != in_transit:
-                kind, here = "transfer total", f"{totals.unreceived} sent and not received"
-            elif totals.surplus and in_transit:
-                kind, here = "received but in transit", f"{totals.surplus} received elsewhere"
-            elif totals.surplus and not (counted_at and counted_at >= totals.booked_at):
-                kind, here = "transfer surplus", f"{totals.surplus} more booked than sent"
-            else:
+            stream = stock_stream(totals.origin, sku)
+            problem = totals.problem(self._counted_at.get(stream))
+            if problem is None:
                 continue
-            subject, there = f"{decode_id(stream)} {delivery}", f"{in_transit} in transit"
+            kind, here = problem
+            subject = f"{decode_id(stream)} {delivery}"
+            there = f"{totals.in_transit.total()} in transit"
             yield (sku, delivery), Difference(kind=kind, order_id="", subject=subject, here=here, there=there)
 
     def _read_delivery(self, stream: str, warehouse: str, sku: str, event: "_DeliveryEvent") -> None:

@@ -130,7 +130,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     For returns, the command checks that every restocked unit is in the stock ledger (`restock`), every replacement
     order exists (`replacement`), and every refund is on the order that the customer paid for (`return refund`).
 
-    `charged but in no parcel`: A download was swapped for a stocked SKU, which was charged but never sent. Refund it.
+    `charged but in no parcel`: A closed order was charged for physical goods that no warehouse sent. Refund them.
 
     `shipped twice`, `charged twice`: More units left, or were charged, than the customer ordered. Take them back with a
     return, refund them, or dismiss the needs-attention item.
@@ -140,7 +140,8 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
 
     `transfer surplus`: More units were booked under a transfer's ID than it sent. Count the SKU where it was sent from.
 
-    `transfer total`: The units sent differ from those that were received or are in transit.
+    `transfer total`: The units sent differ from those that were received or are in transit. Receive or cancel the
+    rest of the transfer, then count the SKU where it was sent from.
     """
     cli.use_dev_simulator()
     with cli.runtime() as runtime:

@@ -14,7 +14,7 @@ from typing import Any
 import structlog
 from psycopg import errors as pg
 
-from orderwright.domain.stock import Stock, StockEvent, StockExpected
+from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 from orderwright.infrastructure.postgres.database import Connection, fetch_all, transaction
 from orderwright.infrastructure.postgres.event_rows import Integers, Texts
 from orderwright.infrastructure.postgres.queries import load
@@ -64,6 +64,10 @@ class PostgresStock:
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         return dict(self._look_up("versions_before", times.items()))
+
+    def bookings(self, after: Mapping[str, int]) -> Sequence[tuple[str, int, BookingEvent]]:
+        rows = self._look_up("bookings", after.items())
+        return [(stream, version, codec.decode(*event)) for stream, version, *event in rows]
 
     def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
         return dict(self._look_up("released_parcels", self.versions_before(times).items()))

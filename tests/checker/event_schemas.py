@@ -293,6 +293,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "counted_at": "timestamp",
         **_BOOKED,
     },
+    "StockCountRequested": {"delivery": "nonblank", "at": "timestamp"},
     "StockExpected": {
         **dict.fromkeys(("quantity", "outstanding"), "amount"),
         "delivery": "nonblank",

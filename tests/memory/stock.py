@@ -5,7 +5,15 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.domain.stock import AllocationReleased, Stock, StockEvent, StockExpected, StockReceived, movements
+from orderwright.domain.stock import (
+    AllocationReleased,
+    BookingEvent,
+    Stock,
+    StockEvent,
+    StockExpected,
+    StockReceived,
+    movements,
+)
 from orderwright.domain.streams import warehouse_and_sku
 from orderwright.infrastructure.serialization import stock_snapshot
 
@@ -59,6 +67,10 @@ class MemoryStock:
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         versions = dict.fromkeys(times, 0)
         return versions | {r.stream: r.version for r in self._read(versions) if r.recorded_at < times[r.stream]}
+
+    def bookings(self, after: Mapping[str, int]) -> Sequence[tuple[str, int, BookingEvent]]:
+        rows = sorted(self._read(after), key=lambda row: row.position)
+        return [(row.stream, row.version, row.event) for row in rows if isinstance(row.event, BookingEvent)]
 
     def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
         parcels: dict[str, list[str]] = {}

@@ -7,10 +7,14 @@ from datetime import timedelta
 from msgspec import structs, to_builtins
 
 from orderwright import commands as c
+from orderwright.application.projections import stock_levels
+from orderwright.application.projections.envelope import from_recorded
+from orderwright.application.queries.goods_reconciliation import reconcile_goods
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.process import Policy
 from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.streams import is_stock_stream
 from orderwright.infrastructure.serialization.codec import encode
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
@@ -39,6 +43,8 @@ INVARIANTS = {
     "K45",
 }
 """The invariants that need only the events and the payment ledger."""
+STAFF_MISTAKES = {"shipped twice", "charged twice", "transfer surplus"}
+"""The differences that a correct pipeline also records, if staff send or receive too many units."""
 
 
 class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
@@ -87,6 +93,12 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
     def items(self, order_id="o1"):
         return [item.key for item in order_items(self.view(order_id))]
 
+    def stock_checks(self):
+        """Return the warehouse and the encoded SKU of each stock check that has no order."""
+        rows = [row for row in self.store.read_all(after=0, limit=100_000) if is_stock_stream(row.stream)]
+        levels = stock_levels.project(stock_levels.StockRows(), map(from_recorded, rows)).levels
+        return sorted(key for key, level in levels.items() if level.count_requested_at)
+
     def ledger(self, table):
         """Return the rows of a table of the simulated services."""
         sql = self.world.services.simulator.ledger.sql
@@ -111,4 +123,5 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
         """Return the findings of the independent checker and of reconciliation."""
         evidence, checks = evidence or self.evidence(), [i for i in invariants(Expect()) if i.name in INVARIANTS]
         found = [f"{invariant.name} {text}" for invariant in checks for _, text in invariant.check(evidence)]
-        return found + [f"reconcile: {difference.kind}" for difference in reconcile_stock(self.store)]
+        goods = [difference for difference in reconcile_goods(self.store) if difference.kind not in STAFF_MISTAKES]
+        return found + [f"reconcile: {difference.kind}" for difference in (*reconcile_stock(self.store), *goods)]

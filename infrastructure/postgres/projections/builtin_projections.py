@@ -97,7 +97,8 @@ class StockLevels(Projection):
         | dict.fromkeys(
             ["on_hand", "allocated", "backordered", "received", "shipped", "adjusted", "position"], "bigint"
         )
-        | {"updated_at": "timestamptz", "transferred": "bigint", "known": "boolean"},
+        | {"updated_at": "timestamptz", "transferred": "bigint", "known": "boolean"}
+        | {"count_requested_at": "timestamptz", "count_requested_for": "text"},
         key=["warehouse", "sku"],
     )
     backorders = Table(

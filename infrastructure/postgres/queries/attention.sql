@@ -58,6 +58,11 @@ SELECT 'shop_sync' AS kind, o.order_id, 'shop-' || o.shop || '-' || o.shop_order
     o.problem, o.shop
 FROM shop_orders o WHERE o.problem_since IS NOT NULL
 
+-- name: count_requests
+SELECT 'stock_check' AS kind, '' AS order_id, 'count-' || l.warehouse || '+' || l.sku AS key,
+    l.count_requested_at AS since, l.count_requested_for AS delivery, 'stock-' || l.warehouse || '+' || l.sku AS stream
+FROM stock_levels_v1 l WHERE l.count_requested_at IS NOT NULL
+
 -- name: overdue_deliveries
 SELECT d.delivery, array_agg(DISTINCT d.warehouse), count(DISTINCT d.sku), sum(d.outstanding)::bigint,
     min(d.expected_on), min(d.announced_at), bool_or(d.origin <> '')
@@ -79,6 +84,9 @@ FROM (SELECT u.*, s.placed_at AS since FROM ({unknown_skus}) AS u JOIN order_sum
 UNION ALL
 (SELECT i.kind, i.order_id, i.key, i.since, i.problem, '', '', NULL, NULL, NULL, '', i.shop, '[]'
 FROM ({shop_items}) AS i {one_page})
+UNION ALL
+(SELECT i.kind, i.order_id, i.key, i.since, i.delivery, '', '', NULL, NULL, NULL, '', i.stream, '[]'
+FROM ({count_requests}) AS i {one_page})
 ORDER BY since DESC, order_id DESC, key DESC LIMIT %(limit)s
 
 -- name: one_page
@@ -87,7 +95,8 @@ WHERE (%(kind)s::text IS NULL OR i.kind = %(kind)s)
 ORDER BY i.since DESC, i.order_id DESC, i.key COLLATE "C" DESC LIMIT %(limit)s
 
 -- name: counts
-SELECT i.kind, count(*) FROM attention_items_v1 i GROUP BY i.kind
+SELECT i.kind, count(*)
+FROM (SELECT kind FROM attention_items_v1 UNION ALL SELECT r.kind FROM ({count_requests}) AS r) AS i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({job_items}) AS i GROUP BY i.kind
 UNION ALL

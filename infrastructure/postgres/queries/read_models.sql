@@ -33,7 +33,7 @@ ON CONFLICT DO NOTHING
 
 -- name: levels
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position,
-    l.updated_at, l.transferred, l.known
+    l.updated_at, l.transferred, l.known, l.count_requested_at, l.count_requested_for
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[]) AS k(warehouse, sku)
 JOIN stock_levels_v1 l USING (warehouse, sku)
 

@@ -59,6 +59,16 @@ SELECT s.stream, coalesce((
     SELECT e.version FROM events e WHERE e.stream = s.stream AND e.recorded_at < s.at ORDER BY e.version DESC LIMIT 1), 0)
 FROM unnest(%(streams)b::text[], %(values)b::timestamptz[]) AS s(stream, at)
 
+-- name: bookings
+SELECT s.stream, b.version, b.type, b.schema, b.data::text
+FROM unnest(%(streams)b::text[], %(values)b::integer[]) AS s(stream, after)
+CROSS JOIN LATERAL (
+    SELECT e.position, e.version, e.type, e.schema, e.data FROM events e
+    WHERE e.stream = s.stream AND e.version > s.after
+      AND e.type NOT IN ('StockAllocated', 'StockShipped', 'AllocationReleased', 'StockBackordered', 'BackorderWithdrawn')
+    OFFSET 0) AS b
+ORDER BY b.position
+
 -- name: released_parcels
 SELECT s.stream, r.parcels
 FROM unnest(%(streams)b::text[], %(values)b::integer[]) AS s(stream, after)

@@ -23,11 +23,13 @@ def sent():
     with closing(ReturnsShop()) as shop:
         shop.handler = replace(shop.handler, warehouses=WAREHOUSES)
         shop.differences = []  # what `reconcile` must report in the end
+        shop.checks = []  # the warehouses that must have a stock check in the end
         shop.receive("cup", 20)
         shop.do(c.TransferStock("north", "cup", 10, destination="south", delivery="t1"))
         yield shop
         assert list(transfers_add_up(shop.evidence())) == []
         assert [item.kind for item in reconcile_transfers(shop.store)] == shop.differences
+        assert shop.stock_checks() == [(warehouse, "cup") for warehouse in shop.checks]
 
 
 def receive(shop, warehouse, quantity, part=""):
@@ -87,6 +89,7 @@ def test_a_surplus_asks_for_a_count_at_the_origin(sent, warehouse):
     assert "1 x cup arrived beyond" in receive(sent, "south", 1, part="2").notice
     assert (sum(levels(sent)), reported(sent, "transferred")) == (23, 0)
     sent.differences = ["transfer surplus"]
+    sent.checks = ["north"]
 
 
 @pytest.mark.parametrize("warehouse", WAREHOUSES)
@@ -97,44 +100,61 @@ def test_lost_units_that_turn_up_reverse_their_write_off(sent, warehouse):
     assert "1 x cup arrived beyond" in receive(sent, warehouse, 7, part="2").notice
     assert (reported(sent, "adjusted"), reported(sent, "received")) == (0, 21)
     sent.differences = ["transfer surplus"]
+    sent.checks = ["north"]
 
 
-def test_returned_units_cannot_be_received_again(sent):
+def test_returned_units_are_not_received_at_their_origin_until_it_has_written_them_off(sent):
     cancel(sent, lost=False)
-    for warehouse in WAREHOUSES:
-        with pytest.raises(CommandRefused, match="already put 10 x cup back at north"):
-            receive(sent, warehouse, 10)
-    count(sent, "north", 10)
-    receive(sent, "south", 10)
-    assert (levels(sent), sent.violations()) == ((10, 10, 0, 0), [])
-
-
-def test_units_that_a_count_found_at_the_origin_cannot_also_be_returned(sent):
+    with pytest.raises(CommandRefused, match="already put its units back at north"):
+        receive(sent, "north", 10)
+    sent.do(c.AdjustStock("north", "cup", -10, reason="not back yet"))
+    receive(sent, "north", 10)
+    assert (levels(sent), sent.stock_checks()) == ((20, 0, 0, 0), [("north", "cup")])
     count(sent, "north", 20)
-    with pytest.raises(CommandRefused, match=r"added 10 x cup at north.*cancel t1 as lost"):
-        cancel(sent, lost=False)
-    cancel(sent, lost=True)
-    assert (levels(sent), sent.violations()) == ((20, 0, 0, 0), [])
 
 
-@pytest.mark.parametrize(("warehouse", "counted"), [("north", 14), ("south", 4), ("west", 4)])
-def test_units_that_a_count_found_are_not_received_again(sent, warehouse, counted):
+@pytest.mark.parametrize("warehouse", ["south", "west"])
+def test_returned_units_that_arrive_elsewhere_ask_for_a_count_at_the_origin(sent, warehouse):
+    cancel(sent, lost=False)
+    assert "the stock of cup at north may now be too high" in receive(sent, warehouse, 10).notice
+    assert sent.stock_checks() == [("north", "cup")]
+    count(sent, "north", 10)
+    assert (sum(levels(sent)), sent.violations()) == (20, [])
+
+
+@pytest.mark.parametrize(("counted", "on_shelf"), [(20, 20), (11, 21)])
+def test_a_return_after_a_count_found_units_is_booked_with_a_stock_check(sent, counted, on_shelf):
+    count(sent, "north", counted)
+    assert cancel(sent, lost=False).notice == "the stock of cup at north may now be too high, so count it there"
+    assert (levels(sent), sent.stock_checks()) == ((counted + 10, 0, 0, 0), [("north", "cup")])
+    count(sent, "north", on_shelf)
+    assert (levels(sent), sent.violations()) == ((on_shelf, 0, 0, 0), [])
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+@pytest.mark.parametrize(("warehouse", "counted"), [("north", 11), ("south", 1), ("west", 1)])
+def test_a_receipt_after_a_count_found_units_is_booked_with_a_stock_check(sent, warehouse, counted, is_lost):
     count(sent, warehouse, counted)
-    with pytest.raises(CommandRefused, match=f"added 4 x cup at {warehouse}"):
-        receive(sent, warehouse, 10)
-    cancel(sent, lost=True)
-    receive(sent, warehouse, 6)
-    assert (sum(levels(sent)), reported(sent, "adjusted"), sent.violations()) == (20, 0, [])
+    if is_lost:
+        cancel(sent, lost=True)
+    assert f"at {warehouse} may now be too high" in receive(sent, warehouse, 10).notice
+    assert receive(sent, warehouse, 10).status == "duplicate"
+    assert (sum(levels(sent)), sent.stock_checks()) == (21, [(warehouse, "cup")])
+    count(sent, warehouse, counted + 10)
+    assert (sum(levels(sent)), sent.violations()) == (21, [])
 
 
-def test_lost_units_that_a_count_found_are_not_received_again(sent):
-    cancel(sent, lost=True)
-    count(sent, "south", 10)
-    with pytest.raises(CommandRefused, match="count cup at south instead"):
-        receive(sent, "south", 10)
+def test_only_a_later_count_at_its_warehouse_ends_a_stock_check(sent):
+    count(sent, "south", 1)
+    before = sent.store.now()
+    sent.work()
+    receive(sent, "south", 10)
+    count(sent, "south", 1, at=before)
+    count(sent, "north", 10)
+    sent.checks = ["south"]
 
 
-def test_counts_that_found_nothing_new_do_not_block_a_receipt(sent):
+def test_counts_that_found_nothing_new_lead_to_no_stock_check(sent):
     count(sent, "south", 2, at=sent.store.now() - timedelta(hours=1))
     count(sent, "south", 20)
     count(sent, "south", 2)
@@ -143,12 +163,14 @@ def test_counts_that_found_nothing_new_do_not_block_a_receipt(sent):
     assert levels(sent) == (11, 12, 0, 0)
 
 
-def test_a_count_that_is_entered_after_the_receipt_must_be_confirmed_if_it_found_units(sent):
-    at = sent.store.now()
+@pytest.mark.parametrize(("counted", "checks"), [(0, []), (1, ["south"])])
+def test_a_count_that_is_entered_after_the_receipt_asks_for_another_if_it_found_units(sent, counted, checks):
+    command = c.CountStock("south", "cup", counted, at=sent.store.now())
     sent.work()
     receive(sent, "south", 10)
-    with pytest.raises(CommandRefused, match=r"may include 10 unit\(s\) of a transfer"):
-        count(sent, "south", 10, at=at)
+    assert [sent.do(command, key="k").status for _ in range(2)] == ["applied", "duplicate"]
+    assert levels(sent) == (10, 10 + counted, 0, 0)
+    sent.checks = checks
 
 
 @pytest.mark.parametrize(("counted", "turns_up"), [(9, False), (11, False), (9, True), (11, True)])
@@ -190,6 +212,15 @@ def test_a_receipt_that_fits_two_transfers_is_refused(sent):
     assert (levels(sent), sent.violations()) == ((10, 10, 5, 0), [])
 
 
+def test_a_receipt_that_fits_two_lost_transfers_is_booked(sent):
+    sent.receive("cup", 5, "south")
+    sent.do(c.TransferStock("south", "cup", 5, destination="west", delivery="t1"))
+    sent.do(c.CancelIncomingStock("west", "cup", delivery="t1", lost=True))
+    cancel(sent, lost=True)
+    receive(sent, "north", 5)
+    assert (levels(sent), sent.violations()) == ((15, 0, 0, 0), [])
+
+
 def test_a_receipt_notices_a_concurrent_return(sent, monkeypatch):
     find = TransferHistory.find
 
@@ -199,5 +230,5 @@ def test_a_receipt_notices_a_concurrent_return(sent, monkeypatch):
         return find(history, command)
 
     monkeypatch.setattr(TransferHistory, "find", return_first)
-    with pytest.raises(CommandRefused, match="already put 10 x cup back"):
-        receive(sent, "south", 10)
+    with pytest.raises(CommandRefused, match="already put its units back"):
+        receive(sent, "north", 10)

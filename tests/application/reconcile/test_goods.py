@@ -16,7 +16,9 @@ from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.queries.reconciliation import ReconciliationQuery
 from orderwright.domain import stock as stocks
+from orderwright.domain.order import OrderPlaced
 from orderwright.domain.reconciliation.transfers import TransferReconciler
+from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.serialization.codec import decode
 from tests.goods.editing_warehouse import EditingWarehouse
 from tests.goods.supplied_warehouse import CountingWarehouse
@@ -32,15 +34,19 @@ def shop():
         yield shop
 
 
+def append(shop, stream, event):
+    request = AppendRequest(
+        lock=stream,
+        expected={stream: len(shop.store.read({stream: 0}))},
+        events=[(stream, event)],
+        meta=Meta(command_id=f"stored:{shop.store.head()}"),
+    )
+    assert shop.store.append([request])[0].outcome == "appended"
+
+
 def load(shop, name, change=lambda event: event):
     for stream, kind, schema, data in HISTORIES[name]:
-        request = AppendRequest(
-            lock=stream,
-            expected={stream: len(shop.store.read({stream: 0}))},
-            events=[(stream, change(decode(kind, schema, json.dumps(data))))],
-            meta=Meta(command_id=f"stored:{shop.store.head()}"),
-        )
-        assert shop.store.append([request])[0].outcome == "appended"
+        append(shop, stream, change(decode(kind, schema, json.dumps(data))))
     shop.store.clock.advance(DAY)
 
 
@@ -60,7 +66,7 @@ def execute(shop, command):
     [
         (
             "download swapped for a book",
-            ("charged but in no parcel", "o1 line 2", "1 x book charged and delivered as a download"),
+            ("charged but in no parcel", "o1 line 2", "1 x book charged"),
             c.RefundOrder("o1", lines={2: 1}),
         ),
         ("charged twice", ("charged twice", "o1 line 1", "2 x lamp charged"), c.RefundOrder("o1", amount=1000)),
@@ -106,12 +112,39 @@ def test_a_download_that_was_swapped_for_another_download_is_no_difference(shop,
     assert differences(shop) == []
 
 
+@pytest.mark.parametrize(("price", "expected"), [(0, ["o1 line 3"]), (500, [])])
+def test_a_closed_order_is_reported_if_it_paid_for_units_that_were_never_planned(shop, price, expected):
+    """The order gets a lamp of 5.00. Its captures stay the same, so they cover the lamp only if the total does too."""
+
+    def add_lamp(event):
+        if not isinstance(event, OrderPlaced):
+            return event
+        lamp = OrderLine(number=3, sku="lamp", quantity=1, amount=500)
+        total = structs.replace(event.total, amount=event.total.amount + price)
+        return structs.replace(event, lines=(*event.lines, lamp), total=total)
+
+    with closing(ReturnsShop()) as source:
+        source.receive("cup", 3)
+        source.receive("pot", 1)
+        source.submit()
+        source.ship()
+        for row in source.store.read_all(after=0, limit=1000):
+            append(shop, row.stream, add_lamp(row.event))
+    assert [item[:2] for item in differences(shop)] == [("charged but in no parcel", line) for line in expected]
+
+
 def test_a_transfer_whose_totals_differ_is_reported(shop):
     def send_one_more(event):
         return structs.replace(event, quantity=11) if isinstance(event, stocks.StockTransferred) else event
 
     load(shop, "transfer received at a third warehouse", send_one_more)
     assert differences(shop) == [("transfer total", "stock-north+cup t1", "11 sent and not received")]
+    execute(shop, c.CountStock("north", "cup", 9))
+    assert [kind for kind, *_ in differences(shop)] == ["transfer total"]
+    shop.store.clock.advance(DAY)
+    execute(shop, c.CancelIncomingStock("south", "cup", delivery="t1", lost=True))
+    execute(shop, c.CountStock("north", "cup", 9))
+    assert differences(shop) == []
 
 
 def test_a_period_checks_a_transfer_that_left_before_it(shop):
