@@ -156,7 +156,10 @@ class EditOrder(OrderCommand):
         if not (pending := after.order.editing):
             return ""
         packed = packing_notice(after, () if pending.lines else pending.units)
-        return "; ".join(filter(None, ("a worker applies the edit once the parcels have stopped", packed)))
+        awaited = "the parcels have stopped"
+        if edits.payment_must_wait(after):
+            awaited = "the risk check, any fraud hold and any custom step before `authorize` allow its payment"
+        return "; ".join(filter(None, (f"a worker applies the edit once {awaited}", packed)))
 
     def _require_editable(self, view: OrderView) -> None:
         if self.revision not in {None, edits.revision(view)}:

@@ -281,6 +281,8 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
         return order
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
     has_parcels = bool(event.lines and order.plans)
+    if event.lines and event.backorders and not order.holds:
+        order = replace(order, reserves_stock=True)
     return replace(
         _end_edit(_end_plans(order, event), status="applied", increase=event.total.amount - placed.total.amount),
         placed=replace(

@@ -280,6 +280,27 @@ def test_an_edit_whose_goods_are_gone_is_refused_before_its_payment_is_captured(
     assert (shop.amounts("captures"), shop.amounts("voids"), pick_list(shop)) == ([], voided, {1: {"lamp": 1}})
 
 
+def test_the_added_goods_are_reserved_during_the_risk_check(shop):
+    vase = {"sku": "vase", "quantity": 1, "amount": 2500}
+    shop.fill(lamp=1, vase=1)
+    shop.order(LAMP)
+    available = []
+    shop.world.after_call[outside.AssessRisk] = lambda: available.append(shop.stock("vase").available())
+    edit(shop, swap=[c.Swap(line=1, sku="vase", amount=2500)], payment=TOKEN)
+    shop.order(vase, order_id="o2")
+    assert (available, pick_list(shop), list(shop.stock("vase").backorders)) == ([0], {2: {"vase": 1}}, ["o2"])
+
+
+def test_a_hold_after_the_edit_ends_the_reservation_of_the_added_goods(shop):
+    shop.fill(lamp=1, vase=1)
+    shop.order(LAMP)
+    shop.world.services.behave(review_share=1)
+    edit(shop, swap=[c.Swap(line=1, sku="vase")])
+    assert (list(shop.view("o1").order.holds), shop.stock("vase").available()) == (["HIGH_RISK_OF_FRAUD"], 1)
+    shop.do(c.ReleaseOrder("o1"))
+    assert (pick_list(shop), shop.stock("vase").backorders) == ({2: {"vase": 1}}, {})
+
+
 # --- the packer ---
 
 

@@ -3,7 +3,7 @@
 An edit cancels units and appends lines, but the order often still needs the same SKU, as after a price change. Such
 units stay in their parcel under the new line number, with their allocation, or keep their place in the backorder queue.
 A bundle that contains one takes its other components from the same warehouse at once, because it ships only as a whole.
-The allocation step plans all other added units after the new risk assessment.
+All other added units are reserved in the backorder queue until the allocation that follows the new risk assessment.
 """
 
 from collections import Counter
@@ -92,7 +92,7 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
         changes += _complete_bundles(after(view, changes), change, context)
         if view.fulfillments[change.number].may_be_packed():
             changes += request_check(view, change.number, "addition", change.exchanged, context)
-    return changes
+    return changes + (allocation.resume_backorders(after(view, changes), context) if edit.lines else ())
 
 
 def _renumber(view: OrderView, change: ParcelChange, context: Context) -> Changes:
@@ -134,22 +134,20 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
             continue
         change = _change_parcel(edited, assignment, subtract_units(assignment.units, rest), needed, available)
         needed = subtract_units(needed, change.after + change.added)
-        if not context.policy.setup_of(change.warehouse).untracked:
-            released.update(_quantities(change.warehouse, change.removed))
+        released.update(_quantities(change.warehouse, change.removed))
         available.subtract(_quantities(change.warehouse, change.added))
         parcels.append(change)
         if contents := add_units(rest, change.after + change.added):
             reduced.append(replace(assignment, units=contents))
-    # A bundle that could not be completed in a parcel may still need released units. No later order may take them.
-    claimed = released if _shortage(edit, needed, available) else Quantities()
-    available.update({key: quantity for key, quantity in claimed.items() if key in available})
+    available.update({key: quantity for key, quantity in released.items() if key in available})
     out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()
+    tracked = [key for key, _ in (+available).most_common() if not context.policy.setup_of(key[0]).untracked]
     kept = {assignment.fulfillment_id for assignment in reduced}
     event = replace(
         event,
         stood_down=tuple(name for name in event.stood_down if name not in kept),
         reduced=tuple(reduced),
-        backorders=_backorders(view.order, edit, needed, claimed),
+        backorders=_backorders(view.order, edit, needed, tracked),
     )
     return EditPlan(event=event, parcels=tuple(parcels), out_of_stock=out_of_stock)
 
@@ -219,10 +217,13 @@ def _shortage(edit: orders.EditRequested, needed: Sequence[Units], available: Qu
 
 
 def _backorders(
-    order: orders.Order, edit: orders.EditRequested, needed: Sequence[Units], claimed: Quantities
+    order: orders.Order, edit: orders.EditRequested, needed: Sequence[Units], sources: Sequence[tuple[str, str]]
 ) -> tuple[orders.Backorder, ...]:
-    """Keep the backorders that are still needed. Added lines take over the others of their SKU, and `claimed` units."""
-    limits, backorders, unused = by_line(needed), [], claimed.copy()
+    """Keep the backorders that are still needed, and let added lines take over the others of their SKU.
+
+    Any other added line of an allocated order gets a position at the first of `sources`, which are (warehouse, SKU).
+    """
+    limits, backorders, unused = by_line(needed), [], Quantities()
     for backorder in order.backorders:
         units = backorder.units
         quantity = min(units.quantity, limits[units.line])
@@ -230,12 +231,11 @@ def _backorders(
         if limits[units.line]:
             backorders.append(replace(backorder, units=replace(units, quantity=quantity)))
     for line in edit.lines:
-        for (warehouse, sku), available in list(unused.items()):
-            if sku == line.sku and limits[line.number]:
-                units = Units(line=line.number, sku=sku, quantity=min(available, limits[line.number]))
-                backorders.append(orders.Backorder(warehouse=warehouse, units=units))
-                unused[warehouse, sku] -= units.quantity
-                limits[line.number] -= units.quantity
+        source = next((key for key in (*unused, *sources) if key[1] == line.sku), None)
+        if source and limits[line.number] and order.plans:
+            units = Units(line=line.number, sku=line.sku, quantity=min(unused[source], limits[line.number]))
+            backorders.append(orders.Backorder(warehouse=source[0], units=units))
+            unused[source] -= units.quantity
     return tuple(backorders)
 
 
