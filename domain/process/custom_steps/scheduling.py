@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from orderwright.domain.custom_steps.planned_step import POINTS
 from orderwright.domain.process.custom_steps.progress import Task, blocks, is_calling, tasks, withdrawal_cause
-from orderwright.domain.process.edits import payment_must_wait
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import owed_surplus
@@ -46,7 +45,8 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool) -> bool:
         return False
     if point == "close":
         return can_close
-    is_changing = order.cancelling or (order.editing and not (point == "authorize" and payment_must_wait(view)))
+    edit_awaits_step = order.editing is not None and bool(order.editing.token) and point == "authorize"
+    is_changing = order.cancelling or (order.editing and not edit_awaits_step)
     if order.holds or is_changing or payment.needs_sync() or owed_surplus(view):
         return False
     if order.risk is None and view.has_unshipped_goods():

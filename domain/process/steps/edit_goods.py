@@ -84,6 +84,7 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
     """Apply a possible edit to the order, its parcels and the stock."""
     plan, stream = _plan(view, edit, context), order_stream(view.order_id)
     renumbered = tuple(item for change in plan.parcels for item in _renumber(view, change, context))
+    # `end_plans` gets only the parcels that lose goods, because it replaces their labels.
     smaller = {change.number for change in plan.parcels if change.removed}
     reduced = tuple(item for item in plan.event.reduced if fulfillment_number(item.fulfillment_id) in smaller)
     removal: Changes = ((stream, (replace(plan.event, reduced=reduced),)),)
@@ -92,7 +93,9 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
         changes += _complete_bundles(after(view, changes), change, context)
         if view.fulfillments[change.number].may_be_packed():
             changes += request_check(view, change.number, "addition", change.exchanged, context)
-    return changes + (allocation.resume_backorders(after(view, changes), context) if edit.lines else ())
+    if edit.lines:
+        changes += allocation.resume_backorders(after(view, changes), context)
+    return changes
 
 
 def _renumber(view: OrderView, change: ParcelChange, context: Context) -> Changes:
@@ -122,6 +125,7 @@ def _declares_prices(view: OrderView, change: ParcelChange, context: Context) ->
 
 
 def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> EditPlan:
+    """Cancel the edit's units, then give each parcel back those that the edited order still needs."""
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
     needed = allocation.split_physical_and_digital(edited.order)[0]
