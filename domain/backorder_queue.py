@@ -2,16 +2,20 @@
 
 An order waits in the stock stream of one warehouse, its home. Oldest first, each waiting order reserves the units that
 it needs: at its home, and then at the other warehouses that may ship it. An order can allocate only what the orders
-ahead of it leave. The result therefore does not depend on which order's job runs first.
+ahead of it leave. The result therefore does not depend on which order's job runs first. A bundle ships from one
+warehouse, so an order first reserves whole bundles wherever it finds them.
 
 A queue can be very long, so the common cases are decided from its totals.
 """
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from heapq import merge
+from itertools import groupby
 from typing import NamedTuple
 
+from orderwright.domain.bundles import Recipe
 from orderwright.domain.stock import Claim, Ledger
 
 BEFORE_ALL = datetime(1970, 1, 1, tzinfo=UTC)
@@ -23,6 +27,7 @@ class Entry(NamedTuple):
 
     since: datetime
     order_id: str
+    sku: str
     home: str
     quantity: int
     claim: Claim
@@ -31,7 +36,8 @@ class Entry(NamedTuple):
 class BackorderQueue:
     """A view of one SKU's ledgers, by warehouse."""
 
-    def __init__(self, ledgers: Mapping[str, Ledger]) -> None:
+    def __init__(self, sku: str, ledgers: Mapping[str, Ledger]) -> None:
+        self._sku = sku
         self._ledgers = dict(sorted(ledgers.items()))
 
     def entries(self) -> Iterator[Entry]:
@@ -42,29 +48,46 @@ class BackorderQueue:
         """Return a `Claim.since` that comes after all others, even if the clock has not advanced."""
         return max([now, *filter(None, (ledger.last_since() for ledger in self._ledgers.values()))]) + _TICK
 
-    def available_to(self, order_id: str, needed: int, since: datetime | None = None) -> dict[str, int]:
+    def bundles(self) -> set[Recipe]:
+        """Return the bundles for which orders wait."""
+        return {
+            bundle
+            for ledger in self._ledgers.values()
+            for (_, bundle), units in ledger.demand.items()
+            if units and bundle
+        }
+
+    def available_to(
+        self, order_id: str, needed: int, since: datetime | None = None, parts: Iterable["BackorderQueue"] = ()
+    ) -> dict[str, int]:
         """Return the units that the orders ahead leave at each warehouse. Above `needed`, the numbers can be too low.
 
-        An order that is not in the queue comes last, unless it has a place `since` an earlier time.
+        An order that is not in the queue comes last, unless it has a place `since` an earlier time. `parts` are the
+        queues of the other SKUs of `bundles`.
         """
         stocks = {warehouse: ledger.stock() for warehouse, ledger in self._ledgers.items()}
-        if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
+        queues = {queue._sku: queue for queue in (self, *parts)}  # noqa: SLF001
+        free = {sku: queue._unallocated() for sku, queue in queues.items()}  # noqa: SLF001
+        left, is_queued = free[self._sku], any(order_id in stock.backorders for stock in stocks.values())
+        has_choice = sum(units > 0 for units in left.values()) > 1
+        if has_choice and any(_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in left):
+            entries = merge(*(queue.entries() for queue in queues.values()), key=_place)
+        elif all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
             return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
-        free = self._unallocated()
-        is_queued = any(order_id in stock.backorders for stock in stocks.values())
-        totals = self._usable_totals(free)
-        # Without restrictions, or with the same one for all, the sequence of the orders does not affect what they leave.
-        only_totals_matter = len(totals) <= 1 or not any(only_at for _, only_at, _ in totals)
-        if not (is_queued or since) and only_totals_matter:
-            for home, only_at, quantity in totals:
-                _reserve(free, home, only_at, quantity)
-            return free
-        for entry in self.entries():
-            is_reached = entry.order_id == order_id if is_queued else since is not None and entry.since > since
-            if is_reached or not any(free.values()):
+        elif not (is_queued or since) and self._only_totals_matter(left):
+            for home, only_at, quantity in self._usable_totals(left):
+                _reserve(left, home, only_at, quantity)
+            return left
+        else:
+            entries = self.entries()
+        for (place, other), group in groupby(entries, key=_place):
+            order = list(group)
+            is_own = other == order_id and any(entry.sku == self._sku for entry in order)
+            is_reached = is_own if is_queued else since is not None and place > since
+            if is_reached or not any(left.values()):
                 break
-            _reserve(free, entry.home, entry.claim.only_at, entry.quantity)
-        return free
+            _reserve_for_order(free, order)
+        return left
 
     def gainers(self, changes: Mapping[str, int]) -> list[Entry]:
         """Return the orders that gain from the latest uncommitted events, whose number is given by warehouse."""
@@ -82,7 +105,7 @@ class BackorderQueue:
         stock = self._ledgers[home].stock()
         for order_id, quantity in stock.backorders.items():
             claim = stock.claim_of(order_id)
-            yield Entry(claim.since or BEFORE_ALL, order_id, home, quantity, claim)
+            yield Entry(claim.since or BEFORE_ALL, order_id, self._sku, home, quantity, claim)
 
     def _unallocated(self) -> dict[str, int]:
         return {warehouse: max(0, ledger.stock().unallocated()) for warehouse, ledger in self._ledgers.items()}
@@ -96,6 +119,11 @@ class BackorderQueue:
             if quantity and any(free.get(warehouse) for warehouse in only_at or free)
         ]
 
+    def _only_totals_matter(self, free: Mapping[str, int]) -> bool:
+        """Return whether the orders leave the same units in any sequence, because none or all have one restriction."""
+        totals = self._usable_totals(free)
+        return len(totals) <= 1 or not any(only_at for _, only_at, _ in totals)
+
     def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
         """Yield what each order can get: in total, or by warehouse if a bundle needs the units in one place."""
         free = self._unallocated()
@@ -106,7 +134,7 @@ class BackorderQueue:
             by_warehouse = {warehouse: min(free.get(warehouse, 0), entry.quantity) for warehouse in only_at or free}
             total = _reserve(free, entry.home, only_at, entry.quantity)
             if total:
-                yield entry, by_warehouse if entry.claim.bundled else {"": total}
+                yield entry, by_warehouse if entry.claim.bundle else {"": total}
 
     def _may_have_gainers(self, changes: Mapping[str, int]) -> bool:
         """Check from the totals alone whether any order might gain. Filling a backorder normally frees nothing."""
@@ -120,9 +148,9 @@ class BackorderQueue:
             return True
         stocked = [warehouse for warehouse, effect in effects.items() if free[warehouse] or effect.had_stock]
         is_particular = any(
-            quantity and (only_at or bundled)
+            quantity and (only_at or bundle)
             for ledger in self._ledgers.values()
-            for (only_at, bundled), quantity in ledger.demand.items()
+            for (only_at, bundle), quantity in ledger.demand.items()
         )
         if is_particular and len(stocked) > 1:
             return any(effect.freed > 0 for effect in effects.values())
@@ -131,6 +159,30 @@ class BackorderQueue:
 
 
 _TICK = timedelta(microseconds=1)
+
+
+def _place(entry: Entry) -> tuple[datetime, str]:
+    return entry.since, entry.order_id
+
+
+def _whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str) -> int:
+    return min(free.get(part.sku, {}).get(warehouse, 0) // part.quantity for part in bundle)
+
+
+def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Entry]) -> None:
+    """Take one order's units out of `free`, which is by SKU and warehouse: whole bundles first, then single units."""
+    in_bundles = Counter[str]()
+    needed = {entry.sku: entry.quantity for entry in entries}
+    for entry in entries:
+        bundle = entry.claim.bundle
+        for warehouse in (entry.home, *(entry.claim.only_at or free[entry.sku])) if bundle else ():
+            missing = min((needed.get(part.sku, 0) - in_bundles[part.sku]) // part.quantity for part in bundle)
+            count = min(missing, _whole(bundle, free, warehouse))
+            for part in bundle if count else ():
+                free[part.sku][warehouse] -= count * part.quantity
+                in_bundles[part.sku] += count * part.quantity
+    for entry in entries:
+        _reserve(free[entry.sku], entry.home, entry.claim.only_at, max(0, entry.quantity - in_bundles[entry.sku]))
 
 
 def _reserve(free: dict[str, int], home: str, only_at: tuple[str, ...], quantity: int) -> int:

@@ -17,6 +17,7 @@ from typing import ClassVar, NamedTuple, assert_never
 from msgspec import Struct, convert, field
 from msgspec.structs import asdict, replace
 
+from orderwright.domain.bundles import Recipe
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import Event
 
@@ -54,7 +55,7 @@ class StockBackordered(Event, frozen=True, kw_only=True):
 
     `since` is the order's place among the orders that wait at any warehouse. The order does not count `reserved`
     of the units as missing, such as those of a `ship-complete` order that are in stock. `only_at` lists the warehouses
-    that may ship the order, if not all may. With `bundled`, some of the units are components of a bundle.
+    that may ship the order, if not all may. `bundle` has all parts of a bundle for which it needs some of the units.
     """
 
     SCHEMA: ClassVar[int] = 2
@@ -64,7 +65,7 @@ class StockBackordered(Event, frozen=True, kw_only=True):
     since: datetime | None = None
     reserved: int = 0
     only_at: tuple[str, ...] = ()
-    bundled: bool = False
+    bundle: Recipe = ()
 
 
 class BackorderWithdrawn(Event, frozen=True, kw_only=True):
@@ -210,7 +211,6 @@ class Allocate(Struct, frozen=True, kw_only=True):
     order_id: str
     quantity: int
     additional: bool = False
-    ahead_of_queue: bool = True
 
 
 class Claim(Struct, frozen=True, kw_only=True, gc=False):
@@ -219,7 +219,7 @@ class Claim(Struct, frozen=True, kw_only=True, gc=False):
     since: datetime | None = None
     reserved: int = 0
     only_at: tuple[str, ...] = ()
-    bundled: bool = False
+    bundle: Recipe = ()
 
 
 _PLAIN_CLAIM = Claim()
@@ -465,7 +465,7 @@ class Ledger:
     """Mutable, versioned stock state. Applying an event takes constant time regardless of the number of open orders.
 
     Unlike the immutable `Stock`, it is not copied for every command. Events applied with `propose` can be undone with
-    `take_back` until `settle` is called. `demand` has the backordered units by `Claim.only_at` and `Claim.bundled`.
+    `take_back` until `settle` is called. `demand` has the backordered units by `Claim.only_at` and `Claim.bundle`.
     """
 
     def __init__(self, stock: Stock | None = None, version: int = 0) -> None:
@@ -479,7 +479,7 @@ class Ledger:
         self._incoming = start.incoming  # replaced on every change, so that undo records can share it
         self._counted_at = start.counted_at
         self._claims = dict(start.claims)
-        self.demand = Counter[tuple[tuple[str, ...], bool]]()
+        self.demand = Counter[tuple[tuple[str, ...], Recipe]]()
         for order_id in start.backorders:
             self._count_demand(order_id, 1)
         self._positions: dict[str, Fraction | int] = {name: position for position, name in enumerate(start.backorders)}
@@ -631,7 +631,7 @@ class Ledger:
 
     def _count_demand(self, order_id: str, sign: int) -> None:
         claim = self._claim_of(order_id)
-        self.demand[claim.only_at, claim.bundled] += sign * self._backorders.get(order_id, 0)
+        self.demand[claim.only_at, claim.bundle] += sign * self._backorders.get(order_id, 0)
 
     def _set_backorder(self, order_id: str, quantity: int, claim: Claim) -> None:
         self._count_demand(order_id, -1)

@@ -49,7 +49,7 @@ from orderwright.domain.process.steps.context import at_all_warehouses
 from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.process.steps.recovery import stock_to_record
 from orderwright.domain.process.warehouse_selection import Warehouse
-from orderwright.domain.streams import category_of, require_order_id
+from orderwright.domain.streams import category_of, require_order_id, stock_stream, warehouse_and_sku
 
 MAX_UNCACHED_STREAMS = 200
 MAX_PART_SIZE = 10_000
@@ -230,6 +230,9 @@ class BatchProcessor:
         replacements: Mapping[str, OrderView] | None = None,
     ) -> list[tuple[AdvanceResult, AppendResult]]:
         self.stock.read(streams)
+        if parts := self._bundle_parts(streams) - streams:
+            self.stock.read(parts)
+            streams = streams | parts
         try:
             with self.store.transaction() as transaction:
                 book = self.stock.locked_book(transaction, streams, extra_locks=[*inputs, *(replacements or ())])
@@ -246,6 +249,15 @@ class BatchProcessor:
         self.stock.mark_committed(streams)
         self._max_part_size = min(2 * self._max_part_size, MAX_PART_SIZE)
         return outcome
+
+    def _bundle_parts(self, streams: set[str]) -> set[str]:
+        """Return the streams that decide at which warehouse the waiting bundles reserve their units in `streams`."""
+        if len(self.warehouses) < 2:
+            return set()
+        book, warehouses = self.stock.book(streams), [warehouse.id for warehouse in self.warehouses]
+        awaited = {warehouse_and_sku(stream)[1] for stream in streams if book[stream].backordered}
+        skus = {part for sku in awaited for part in book.bundled_with(sku, warehouses)}
+        return {stock_stream(warehouse, sku) for warehouse in warehouses for sku in skus}
 
     def _context(self, book: StockBook) -> Context:
         return Context(

@@ -554,7 +554,7 @@ SHAPES_2["StockBackordered"] = {
     "since": "timestamp?",
     "reserved": "amount",
     "only_at": ["key"],
-    "bundled": "flag",
+    "bundle": [_COMPONENT],
 }
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}

@@ -7,10 +7,12 @@ import pytest
 
 from orderwright.domain import stock as stocks
 from orderwright.domain.backorder_queue import BackorderQueue
+from orderwright.domain.bundles import Component
 from tests.domain.examples import NOON
 from tests.plugins.seeds import run_seed
 
 WAREHOUSES = ("a", "b", "c")
+SET = (Component(sku="pot", quantity=1), Component(sku="cup", quantity=1))
 
 
 def received(quantity):
@@ -32,7 +34,7 @@ def walk(free, orders):
             free[warehouse] -= units
             missing -= units
         usable = {name: min(order.quantity, left[order.order_id][name]) for name in order.only_at or WAREHOUSES}
-        taken[order.order_id] = usable if order.bundled else {"total": order.quantity - missing}
+        taken[order.order_id] = usable if order.bundle else {"total": order.quantity - missing}
     return left | {"new": free}, taken
 
 
@@ -43,7 +45,9 @@ def random_queue(random):
     for number in random.sample(range(9), random.randint(1, 6)):  # so some join ahead of others
         home = random.choice(WAREHOUSES)
         only_at = tuple(sorted({home, random.choice([home, "a"])})) if random.random() < particular else ()
-        order = waiting(number, random.randint(0, 4), only_at=only_at, bundled=random.random() < particular)
+        order = waiting(
+            number, random.randint(0, 4), only_at=only_at, bundle=SET if random.random() < particular else ()
+        )
         ledgers[home].apply(order)
         orders[order.order_id] = (home, order)
     return free, ledgers, orders
@@ -55,7 +59,7 @@ def test_an_order_can_use_what_the_older_orders_leave():
         free, ledgers, orders = random_queue(random)
         needed = random.randint(1, 4)
         for order_id, expected in walk(free, orders)[0].items():
-            actual = BackorderQueue(ledgers).available_to(order_id, needed)
+            actual = BackorderQueue("cup", ledgers).available_to(order_id, needed)
             assert [min(needed, actual[name]) for name in free] == [min(needed, expected[name]) for name in free]
 
 
@@ -75,7 +79,7 @@ def test_exactly_the_orders_that_can_get_more_are_woken():
                 ledgers[warehouse].propose(stocks.StockAllocated(fulfillment_id="x+1", order_id="x", quantity=units))
                 free[warehouse] -= units
             ledgers[home].propose(stocks.BackorderWithdrawn(order_id=order.order_id))
-        queue = BackorderQueue(ledgers)
+        queue = BackorderQueue("cup", ledgers)
         entries = list(queue.entries())
         woken = queue.gainers({name: ledger.version - versions[name] for name, ledger in ledgers.items()})
         assert [entry.order_id for entry in woken] == [
@@ -87,13 +91,13 @@ def test_exactly_the_orders_that_can_get_more_are_woken():
 
 
 @pytest.mark.parametrize("stocked", ["a", "b"])
-@pytest.mark.parametrize("terms", [{}, {"bundled": True}, {"only_at": ("a", "b")}])
+@pytest.mark.parametrize("terms", [{}, {"bundle": SET}, {"only_at": ("a", "b")}])
 def test_filling_a_long_queue_reads_each_order_a_few_times(stocked, terms, monkeypatch):
     ledgers = {warehouse: stocks.Ledger() for warehouse in WAREHOUSES}
     for number in range(300):
         ledgers["a"].apply(waiting(number, 1, **terms))
     ledgers[stocked].apply(received(200))
-    queue, reads, claim_of = BackorderQueue(ledgers), [], stocks.Stock.claim_of
+    queue, reads, claim_of = BackorderQueue("cup", ledgers), [], stocks.Stock.claim_of
     monkeypatch.setattr(stocks.Stock, "claim_of", lambda stock, name: reads.append(name) or claim_of(stock, name))
     for number in range(200):
         assert queue.available_to("new", 1)[stocked] == 0
@@ -101,4 +105,4 @@ def test_filling_a_long_queue_reads_each_order_a_few_times(stocked, terms, monke
         ledgers[stocked].propose(stocks.StockAllocated(fulfillment_id=f"o{number}+1", order_id="o", quantity=1))
         ledgers["a"].propose(stocks.BackorderWithdrawn(order_id=f"o{number}"))
         assert queue.gainers({"a": 2} if stocked == "a" else {"a": 1, "b": 1}) == []
-    assert len(reads) <= 2 * 200
+    assert len(reads) <= 3 * 200

@@ -81,6 +81,25 @@ def test_one_delivery_of_several_skus_serves_each_queue_oldest_first(shop):
     assert (shop.parcels("older"), shop.parcels("newer")) == ([("south", {1: 1})], [("south", {1: 1})])
 
 
+@pytest.mark.parametrize("options", [{}, COMPLETE])
+@pytest.mark.parametrize("sku", ["pot", "cup"])
+def test_a_newer_order_leaves_a_bundle_where_it_has_become_complete(shop, options, sku):
+    shop.fill(**{sku: 2 if sku == "cup" else 1})
+    shop.buy("bundle", set=1, options=options)
+    with shop.delaying("bundle"):
+        shop.fill("south", pot=1, cup=2)
+        shop.buy("newer", country="DE", **{sku: 1})
+    assert (shop.parcels("bundle"), shop.parcels("newer")) == ([("south", {2: 1, 3: 2})], [("north", {1: 1})])
+
+
+def test_a_bundle_reserves_each_component_once(shop):
+    shop.fill(cup=2)
+    shop.fill("south", cup=2)
+    shop.buy("bundle", set=1)
+    shop.buy("newer", cup=3)
+    assert shop.parcels("newer") == [("south", {1: 2})]
+
+
 def test_an_order_does_not_block_stock_that_it_cannot_use(shop):
     shop.buy("pickup", cup=1, options=PICKUP)
     shop.buy("held", cup=1)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.order import CancelReason, Order, ShippingPolicy
 from orderwright.domain.process import warehouse_selection
 from orderwright.domain.process.custom_steps.progress import blocks
@@ -183,7 +184,9 @@ def available_units(
     """Return the units that older orders leave for this one, by (warehouse, sku). Only `demand` is sure to be counted."""
     available, tracked = {}, _tracked(context.warehouses, context)
     for sku, quantity in by_sku(demand).items():
-        left = context.stock.queue(sku, tracked).available_to(view.order_id, quantity, _place(view, sku, context))
+        left = context.stock.available_to(
+            view.order_id, sku, tracked, needed=quantity, since=_place(view, sku, context)
+        )
         for warehouse in warehouses:
             if warehouse.id in tracked:
                 available[warehouse.id, sku] = left[warehouse.id]
@@ -344,11 +347,12 @@ def update_backorders(
     needed: Mapping[str, int] | None = None,
 ) -> Changes:
     """Update the queues to match the order's new `backorders`. It keeps the reserved units that are still `needed`."""
-    claims = {}
+    claims, last_place = {}, _last_place(backorders, context)
     for stream, missing in _by_stream(backorders).items():
         sku, stock = warehouse_and_sku(stream)[1], context.stock[stream]
         quantity = max(missing, min(stock.backorders.get(view.order_id, 0), (needed or {}).get(sku, 0)))
-        claim = replace(stock.claim_of(view.order_id), since=_join_at(view, sku, context), reserved=quantity - missing)
+        since = _place(view, sku, context) or last_place
+        claim = replace(stock.claim_of(view.order_id), since=since, reserved=quantity - missing)
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
     return _update_queues(view, claims, context)
 
@@ -371,25 +375,41 @@ def _claims(
     """Return what a new plan reserves, by stream. A `ship-complete` order also reserves its units that are in stock."""
     placed, usable = require_placed(view), sorted(_tracked(warehouses, context))
     only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
-    components = {line.number for line in placed.lines if line.bundle}
-    bundled = {item.units.sku for item in backorders if item.units.line in components}
+    bundles = _waiting_bundles(placed, backorders)
+    last_place = _last_place(backorders, context)
     dropshipped = {sku for item in warehouses if item.id not in usable for sku in context.policy.setup_of(item.id).skus}
     needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
     claims = {}
     for stream, missing in _by_stream(backorders).items():
         sku = warehouse_and_sku(stream)[1]
-        needs_no_stock = sku in dropshipped and sku not in bundled
+        needs_no_stock = sku in dropshipped and sku not in bundles
         quantity = missing if needs_no_stock else needed.get(sku, missing)
         claim = stocks.Claim(
-            since=_join_at(view, sku, context), reserved=quantity - missing, only_at=only_at, bundled=sku in bundled
+            since=_place(view, sku, context) or last_place,
+            reserved=quantity - missing,
+            only_at=only_at,
+            bundle=bundles.get(sku, ()),
         )
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
     return claims
 
 
-def _join_at(view: OrderView, sku: str, context: Context) -> datetime:
-    queue = context.stock.queue(sku, _tracked(context.warehouses, context))
-    return _place(view, sku, context) or queue.next_place(context.now)
+def _waiting_bundles(placed: orders.OrderPlaced, backorders: Sequence[orders.Backorder]) -> dict[str, Recipe]:
+    """Return the parts of a bundle that is not allocated yet, by each of its SKUs."""
+    lines, bundles = {item.units.line for item in backorders}, {}
+    for bundle in placed.bundles:
+        if not lines.isdisjoint(bundle.numbers()):
+            recipe = by_sku(bundle.units(1))
+            parts = tuple(Component(sku=sku, quantity=quantity) for sku, quantity in recipe.items())
+            bundles.update(dict.fromkeys(recipe, parts))
+    return bundles
+
+
+def _last_place(backorders: Sequence[orders.Backorder], context: Context) -> datetime:
+    """Return one place at the end of the queues of all these SKUs."""
+    tracked = _tracked(context.warehouses, context)
+    places = (context.stock.queue(item.units.sku, tracked).next_place(context.now) for item in backorders)
+    return max(places, default=context.now)
 
 
 def _by_stream(backorders: Sequence[orders.Backorder]) -> Counter[str]:

@@ -46,7 +46,7 @@ class StockBook:
             stream: entry if isinstance(entry, stocks.Ledger) else stocks.Ledger(*entry)
             for stream, entry in loaded.items()
         }
-        self._applied: list[str] = []
+        self._applied: list[tuple[str, stocks.StockEvent]] = []
 
     def __getitem__(self, stream: str) -> stocks.Stock:
         """Return the current stock. The result is valid only until the next `apply`."""
@@ -63,7 +63,7 @@ class StockBook:
         """Apply events that are not committed yet."""
         for event in events:
             self._ledgers[stream].propose(event)
-            self._applied.append(stream)
+            self._applied.append((stream, event))
 
     def entries(self) -> dict[str, tuple[stocks.Stock, int]]:
         """Return a copy of each stream's state and version."""
@@ -76,24 +76,42 @@ class StockBook:
     def roll_back(self, mark: int) -> None:
         """Undo the events applied since the savepoint."""
         while len(self._applied) > mark:
-            self._ledgers[self._applied.pop()].take_back()
+            self._ledgers[self._applied.pop()[0]].take_back()
 
     def queue(self, sku: str, warehouses: Iterable[str]) -> BackorderQueue:
         """Return the backorder queue of a SKU at those of the warehouses whose stock is loaded."""
         streams = {warehouse: stock_stream(warehouse, sku) for warehouse in warehouses}
-        return BackorderQueue({name: self._ledgers[stream] for name, stream in streams.items() if stream in self})
+        return BackorderQueue(sku, {name: self._ledgers[stream] for name, stream in streams.items() if stream in self})
+
+    def bundled_with(self, sku: str, warehouses: Iterable[str]) -> set[str]:
+        """Return the other SKUs of the bundles that wait for this SKU."""
+        return {part.sku for bundle in self.queue(sku, warehouses).bundles() for part in bundle} - {sku}
+
+    def available_to(
+        self, order_id: str, sku: str, warehouses: Sequence[str], *, needed: int, since: datetime | None
+    ) -> dict[str, int]:
+        """Return the units of a SKU that the order may allocate, by warehouse. See `BackorderQueue.available_to`."""
+        levels = {warehouse: self[stock_stream(warehouse, sku)] for warehouse in warehouses}
+        if not any(stock.backordered for stock in levels.values()):
+            return {warehouse: max(0, stock.unallocated()) for warehouse, stock in levels.items()}
+        parts = [self.queue(other, warehouses) for other in sorted(self.bundled_with(sku, warehouses))]
+        return self.queue(sku, warehouses).available_to(order_id, needed, since, parts)
 
     def has_freed_units(self) -> bool:
         """Return whether the applied events have left more units for other orders at some warehouse."""
-        return any(self._ledgers[stream].effect(count).freed > 0 for stream, count in Counter(self._applied).items())
+        counts = Counter(stream for stream, _ in self._applied)
+        return any(self._ledgers[stream].effect(count).freed > 0 for stream, count in counts.items())
 
     def newly_fillable_orders(self, mark: int) -> list[str]:
         """Return the backordered orders that can get more units than at the savepoint, oldest first.
 
         The book must have the changed SKUs at every warehouse; see `at_all_warehouses`.
         """
+        applied = self._applied[mark:]
+        if all(isinstance(event, stocks.StockAllocated | stocks.StockShipped) for _, event in applied):
+            return []
         changes = defaultdict[str, Counter[str]](Counter)
-        for stream in self._applied[mark:]:
+        for stream, _ in applied:
             warehouse, sku = warehouse_and_sku(stream)
             changes[sku][warehouse] += 1
         gainers = [entry for sku in changes for entry in self.queue(sku, self._warehouses).gainers(changes[sku])]

@@ -151,9 +151,7 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
         reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
         changes += on_stock(context, stream, reversal)
         if deducted := min(quantity, context.stock[stream].unallocated()):
-            allocate = stocks.Allocate(
-                fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted, ahead_of_queue=True
-            )
+            allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted)
             changes += on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id))
         undeducted += take_sku(units, sku, quantity - deducted)
     # Only an open check shows that nobody has corrected the stock since. Unbilled units are listed anyway.
