@@ -17,7 +17,7 @@ from orderwright.application.submission.schema import MAX_AMOUNT, MAX_QUANTITY
 from orderwright.domain.bundles import Component, Recipe, Recipes
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
-from orderwright.domain.process.warehouse_selection import WarehouseSetup
+from orderwright.domain.process.warehouse_selection import WarehouseSetup, suppliers_by_sku
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import stock_stream
 
@@ -51,6 +51,7 @@ class BundleCatalog:
         streams = [stock_stream(warehouse, sku) for sku in new for warehouse in warehouses]
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=False)
         cache.read(streams)
+        warnings = {sku: self.warning(recipe) for sku, recipe in new.items()}
         with self.store.transaction() as transaction:
             book, old = cache.locked_book(transaction, streams, [_LOCK]), transaction.bundles.page()
             _refuse_nesting({**old, **new})
@@ -63,10 +64,34 @@ class BundleCatalog:
                     changes.append(RecipeChange(sku, recipe, f"bundle {decode_id(sku)}: set to {describe(recipe)}"))
                 status = "unchanged" if recipe == old.get(sku) else "changed" if sku in old else "created"
                 waiting = [decode_id(order) for s in stocks.values() for order, units in s.backorders.items() if units]
-                results.append(BundleChange(sku=decode_id(sku), status=status, waiting_orders=tuple(waiting)))
+                results.append(
+                    BundleChange(
+                        sku=decode_id(sku), status=status, waiting_orders=tuple(waiting), warning=warnings[sku]
+                    )
+                )
             if changes and not dry_run:
                 transaction.bundles.save(changes, actor)
         return results
+
+    def warning(self, recipe: Recipe) -> str:
+        """Explain why no warehouse can ship the bundle, if a component is only at a supplier that lacks the others."""
+        skus = {part.sku for part in recipe}
+        if any(skus <= setup.skus for setup in self.setups.values()):
+            return ""
+        tracked = [name for name in self.warehouses if not self.setups.get(name, WarehouseSetup()).untracked]
+        cache = StockCache(self.store.stock, self.store.now, save_snapshots=False)
+        for sku, supplier in sorted(suppliers_by_sku(self.setups).items()):
+            if sku not in skus:
+                continue
+            streams = [stock_stream(warehouse, sku) for warehouse in tracked]
+            cache.read(streams)
+            book = cache.book(streams)
+            if not any(book[stream].on_hand or book[stream].incoming for stream in streams):
+                return (
+                    f"no warehouse can ship it: only {supplier} has {decode_id(sku)}, and it does not supply all "
+                    f"components. Stock {decode_id(sku)} with the others, or sell it separately"
+                )
+        return ""
 
     def remove(self, sku: str, *, actor: str, dry_run: bool = False) -> BundleChange:
         """Remove a bundle, which makes its SKU an ordinary product. Raises `NotFound`."""

@@ -33,3 +33,5 @@ class BundleChange:
     """`created`, `changed`, `unchanged` or `removed`."""
     waiting_orders: tuple[str, ...] = ()
     """The backordered orders that were accepted before the SKU became a bundle. They need stock of the SKU itself."""
+    warning: str = ""
+    """Why no warehouse can ship the bundle, if a component comes only from a warehouse that lacks the others."""

@@ -4,7 +4,7 @@ The list covers failed jobs, rejected messages, stalled orders, tripped circuit 
 requested stock counts and order-specific problems such as payment disputes.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -63,6 +63,7 @@ class AttentionQuery:
     stall: Callable[[], Stall | None]
     projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
     overdue: Callable[[], OverdueDeliveries]
+    suppliers: Mapping[str, str]
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
         """Return `limit` items, newest first. The first page also starts with all breakers.
@@ -76,7 +77,7 @@ class AttentionQuery:
             rows += [row for row in self.overdue().items(self.models) if not cursor or _position(row) < cursor]
             rows.sort(key=_position, reverse=True)
         breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
-        items = [*breakers, *(_item(row, stall) for row in rows[:limit])]
+        items = [*breakers, *(_item(row, stall, self.suppliers) for row in rows[:limit])]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
 
     def counts(self) -> dict[Kind, int]:
@@ -130,7 +131,7 @@ def _describe(breaker: BreakerView, operator: str) -> str:
     return f"{state}{since}{until}{by}: {breaker.why}{waiting}"
 
 
-def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
+def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
     kind = Kind(row.kind)
     problem, action, actions, command = row.problem, row.action, row.actions, row.command
     dead_letter = row.dead_letter_id or 0
@@ -147,7 +148,7 @@ def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
             Action(ActionName.CANCEL_ORDER, row.order_id),
         )
     elif kind is Kind.UNKNOWN_SKU:
-        item = unknown_sku_item(row.order_id, row.subject)
+        item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
         problem, action, actions = item.problem, item.action, item.actions
     elif kind is Kind.STOCK_CHECK and not row.order_id:
         warehouse, sku = warehouse_and_sku(row.subject)

@@ -71,6 +71,7 @@ class OrderDetail:
     stall: Stall | None
     status: BlockingReason
     is_unknown_sku: Callable[[str], bool]
+    suppliers: Mapping[str, str]
     is_historical: bool = False
     steps: Sequence[OrderStep] = ()
 
@@ -79,7 +80,8 @@ class OrderDetail:
         """The order's problems that need an operator's attention, except for its failed jobs."""
         if self.is_historical:
             return []
-        unknown = [item for sku, item in possible_unknown_skus(self.view).items() if self.is_unknown_sku(sku)]
+        backordered = possible_unknown_skus(self.view, self.suppliers)
+        unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
         return [*order_items(self.view), *unknown]
 
     @property
@@ -128,6 +130,7 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
 class OrderDetailQuery:
     store: QueryStore
     is_unknown_sku: Callable[[str], bool]
+    suppliers: Mapping[str, str]
     diagnosis: JobDiagnosis
     keys: Callable[[], KeyStore]
     breakers: Callable[[], BreakerControl]
@@ -165,6 +168,7 @@ class OrderDetailQuery:
             if as_of is None
             else _past(events[-1]),
             is_unknown_sku=self.is_unknown_sku,
+            suppliers=self.suppliers,
             is_historical=as_of is not None,
             steps=order_steps(view, keys if personal_data else None),
         )

@@ -1,6 +1,6 @@
 """Find an order's problems that need an operator's action, such as a disputed payment or a lost parcel."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
@@ -155,26 +155,35 @@ def order_rules() -> tuple[Rule, ...]:
     )
 
 
-def unknown_sku_item(order_id: str, sku: str) -> Item:
-    """Describe an order's backorder of a SKU that no warehouse knows. Both IDs are encoded."""
+def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
+    """Describe an order's backorder of a SKU that no warehouse knows, or only a `supplier`. Both IDs are encoded."""
+    expect, dismiss = Action(ActionName.EXPECT_STOCK, sku=sku), Action(ActionName.DISMISS, order_id, item=f"sku-{sku}")
+    if supplier:
+        return Item(
+            kind=Kind.UNKNOWN_SKU,
+            key=f"sku-{sku}",
+            tag="unknown SKU",
+            problem=(
+                f"No warehouse can ship {decode_id(sku)} for this order: only {supplier} has it, but it lacks the rest "
+                "of the bundle or may not ship the order"
+            ),
+            action="Receive or expect the SKU at a warehouse that tracks its stock, or cancel what cannot ship.",
+            actions=(expect, Action(ActionName.CANCEL_ORDER, order_id), dismiss),
+        )
     return Item(
         kind=Kind.UNKNOWN_SKU,
         key=f"sku-{sku}",
         tag="unknown SKU",
         problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received or expected",
         action="If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU.",
-        actions=(
-            Action(ActionName.SWAP_SKU, order_id, sku=sku),
-            Action(ActionName.EXPECT_STOCK, sku=sku),
-            Action(ActionName.DISMISS, order_id, item=f"sku-{sku}"),
-        ),
+        actions=(Action(ActionName.SWAP_SKU, order_id, sku=sku), expect, dismiss),
     )
 
 
-def possible_unknown_skus(view: OrderView) -> dict[str, Item]:
+def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None = None) -> dict[str, Item]:
     """Return, by backordered SKU, the item that the order has if the stock read model does not know that SKU."""
     skus = [backorder.units.sku for backorder in view.order.backorders if backorder.units.quantity]
-    items = {sku: unknown_sku_item(view.order_id, sku) for sku in skus}
+    items = {sku: unknown_sku_item(view.order_id, sku, (suppliers or {}).get(sku, "")) for sku in skus}
     return {sku: item for sku, item in items.items() if item.key not in view.process.dismissed}
 
 

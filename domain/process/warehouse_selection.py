@@ -78,6 +78,11 @@ class Plan(Struct, frozen=True, kw_only=True):
     missing: tuple[Units, ...] = ()
 
 
+def suppliers_by_sku(setups: Mapping[str, WarehouseSetup]) -> dict[str, str]:
+    """Return a warehouse with untracked stock for each SKU that one supplies."""
+    return {sku: warehouse for warehouse, setup in setups.items() for sku in setup.skus}
+
+
 def rank_warehouses(warehouses: Sequence[Warehouse], country: str) -> list[Warehouse]:
     """Sort warehouses by preference for a destination country. The sort is stable."""
     return sorted(warehouses, key=lambda warehouse: country not in warehouse.countries)

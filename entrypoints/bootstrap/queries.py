@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 from orderwright.application.concurrency.once import once
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.process.warehouse_selection import suppliers_by_sku
 from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, LiveSettings
-from orderwright.entrypoints.bootstrap.process_config import policy, promise_rules
+from orderwright.entrypoints.bootstrap.process_config import policy, promise_rules, warehouse_setups
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
@@ -69,6 +70,7 @@ class Queries:
             stall=self._stall,
             projections=self.projection_status,
             overdue=self.overdue_deliveries,
+            suppliers=suppliers_by_sku(warehouse_setups(self._settings)),
         )
 
     def overdue_deliveries(self) -> "OverdueDeliveries":
@@ -84,6 +86,7 @@ class Queries:
         return OrderDetailQuery(
             store=self._storage.store(),
             is_unknown_sku=lambda sku: self.stock.is_unknown(sku),  # noqa: PLW0108 - connects only for a backorder
+            suppliers=suppliers_by_sku(warehouse_setups(self._settings)),
             diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,

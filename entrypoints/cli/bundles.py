@@ -72,6 +72,8 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     for change, parts in zip(changes, bundles.values(), strict=True):
         contents = ", ".join(f"{part.quantity} x {part.sku}" for part in parts)
         cli.echo(f"{'dry run: ' if dry_run else ''}bundle {change.sku} {change.status}: {contents}")
+        if change.warning:
+            cli.echo(f"warning: bundle {change.sku}: {change.warning}")
         if orders := change.waiting_orders:
             cli.echo(
                 f"warning: {len(orders)} earlier order(s) wait for {change.sku} as an ordinary product, such as "
@@ -85,7 +87,12 @@ def list_bundles(cli: Cli) -> None:
     from orderwright.application.api.bundles import to_models
 
     with cli.runtime() as runtime:
-        bundles = list(to_models(list(runtime.bundle_catalog().all().items())))
+        catalog = runtime.bundle_catalog()
+        recipes = catalog.all()
+        bundles = list(to_models(list(recipes.items())))
+        for bundle, recipe in zip(bundles, recipes.values(), strict=True):
+            if warning := catalog.warning(recipe):
+                cli.echo(f"warning: bundle {bundle.sku}: {warning}")
     rows = [(bundle.sku, *asdict(part).values()) for bundle in bundles for part in bundle.components]
     empty = "no bundles: define one with `orderwright bundles set SKU --component SKU:QUANTITY`"
     cli.rows([dict(zip(COLUMNS, row, strict=True)) for row in rows], COLUMNS, empty=empty)

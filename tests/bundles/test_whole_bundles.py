@@ -174,6 +174,14 @@ def test_a_supplier_of_one_component_ships_no_part_of_the_bundle(shop):
         shop.define("tray", cup=1)
 
 
+def test_setting_a_bundle_warns_if_only_a_supplier_that_lacks_the_rest_has_a_component(shop):
+    shop.supply("south", "pot", "tray")
+    assert "no warehouse can ship it: only south has pot" in shop.define("mixed", pot=1, cup=1).warning
+    assert shop.define("supplied", pot=1, tray=1).warning == shop.define("stocked", cup=2).warning == ""
+    shop.fill(pot=1)
+    assert shop.define("mixed", pot=1, cup=1).warning == ""
+
+
 def test_a_supplier_that_lacks_a_component_loses_the_whole_bundle(shop):
     shop.supply("south", "pot", "cup")
     shop.order()

@@ -56,6 +56,17 @@ def test_an_order_for_an_unknown_sku_is_listed_until_the_operator_acts(operator,
     assert (settle(operator), operator.runtime.queries.attention.counts()) == ([], {})
 
 
+def test_a_component_that_only_a_supplier_has_is_not_called_a_typing_error(operator, monkeypatch):
+    supplier = '{"id": "far", "service": "manual", "track_stock": false, "skus": ["p,t"]}'
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", f'[{{"id": "north"}}, {supplier}]')
+    for command in ("bundles set duo --component cup:1 --component p,t:1", "bundles list"):
+        assert "bundle duo: no warehouse can ship it: only far has p,t" in operator.run(command).output
+    operator.place(lines=(CUPS, TYPO))  # this worker does not know the supplier, so it backorders as for a bundle
+    assert settle(operator) == [("o1", "sku-p%2Ct")]
+    for command in ("attention list", "orders show o1"):
+        assert "No warehouse can ship p,t" in operator.run(command).stdout
+
+
 def test_sold_out_digital_and_held_goods_are_not_unknown_skus(operator):
     operator.run("stock adjust north cup --reason broken -- -1000")
     operator.place("o1", lines=(CUPS, OrderLine(number=2, sku="pdf", quantity=1, amount=3000, digital=True)))
