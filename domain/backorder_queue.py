@@ -70,6 +70,7 @@ class BackorderQueue:
         free = {sku: queue._unallocated() for sku, queue in queues.items()}  # noqa: SLF001
         left, is_queued = free[self._sku], any(order_id in stock.backorders for stock in stocks.values())
         has_choice = sum(units > 0 for units in left.values()) > 1
+        entries: Iterator[Entry]
         if has_choice and any(_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in left):
             entries = merge(*(queue.entries() for queue in queues.values()), key=_place)
         elif all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):

@@ -4,7 +4,7 @@ import psycopg
 import pytest
 
 from tests.e2e.program import Program, order_line
-from tests.upgrade.releases import SECOND_RELEASE, checkout_release
+from tests.upgrade.releases import SECOND_RELEASE, STORED_FORMATS, checkout_release
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -52,3 +52,19 @@ def test_unfinished_orders_finish_and_are_charged_once(empty_database, simulator
     assert count_events(empty_database, "StockReceived") == 2
     run(new, "reconcile")
     run(new, "replay --verify")
+
+
+def test_a_ship_complete_order_that_missed_its_stock_ships_after_the_upgrade(empty_database, simulator, tmp_path):
+    environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
+    old, new = checkout_release(STORED_FORMATS[14], tmp_path / "old", environment), Program(tmp_path, environment)
+    order = order_line(0, lines=[{"sku": "CUP", "quantity": 5, "amount": 500}], shipping_policy="ship-complete")
+    run(old, "migrate up")
+    run(old, "stock receive MAIN CUP 3 --delivery D-1")
+    assert old.call("submit", "-", stdin=order).code == 0
+    with old.running("worker"):
+        await_that(lambda: count_events(empty_database, "StockBackordered"), within_s=60)
+    run(old, "stock receive MAIN CUP 2 --delivery D-2")
+
+    run(new, "migrate up")
+    with new.running("worker"), new.running("relay"):
+        await_that(lambda: count_events(empty_database, "StockAllocated"), within_s=60)
