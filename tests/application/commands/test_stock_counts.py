@@ -11,7 +11,7 @@ from orderwright import commands as c
 from orderwright.application.commands.count_batches import CountRun
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.stock import AllocationReleased
+from orderwright.domain.stock import AllocationReleased, StockReceived
 from tests.returns.shop import ReturnsShop
 
 
@@ -72,6 +72,15 @@ def test_cancelled_units_count_as_packed_until_they_are_unpacked(stocked, lines)
     stocked.do(c.UnpackParcel("o1", parcel=1))
     assert count(stocked, 12, at=at, packed_included=False).effect.stock == ()
     assert count(stocked, 15, packed_included=False).effect.stock == ()
+
+
+def test_postgresql_reads_only_the_bookings_among_the_stock_events(shop):
+    cups, pots, at = "stock-north+cup", "stock-north+pot", shop.store.now()
+    receipt = StockReceived(quantity=1, delivery="d", at=at)
+    events = [(cups, receipt), (pots, receipt), (cups, AllocationReleased(fulfillment_id="o1+1", quantity=0))]
+    events.append((cups, receipt))
+    shop.store.append([AppendRequest(lock=cups, expected={cups: 0, pots: 0}, events=events, meta=Meta(command_id="r"))])
+    assert shop.store.stock.bookings({cups: 1, pots: 0}) == [(pots, 1, receipt), (cups, 3, receipt)]
 
 
 def test_postgresql_finds_the_parcels_that_released_units(shop):
