@@ -26,6 +26,7 @@ from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipp
 from orderwright.domain.process.goods_checks import questioned_units, shipping_notice
 from orderwright.domain.process.steps import departures, picking
 from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
+from orderwright.domain.process.steps.recovery.goods import with_count_check
 from orderwright.domain.process.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 from orderwright.domain.values import by_line
@@ -133,7 +134,7 @@ class ShipParcel(WarehouseReport):
             )
         parcel = departures.require_parcel(view, self._number(view))
         require_bundles(view, self.lines, by_line(parcel.reportable_units() + view.order.edited_out), "in the parcel")
-        return mark_shipped.report_shipment(
+        report = mark_shipped.report_shipment(
             view,
             self._number(view),
             context,
@@ -142,6 +143,7 @@ class ShipParcel(WarehouseReport):
             carrier=self.carrier,
             units=as_units(view, self.lines),
         )
+        return with_count_check(view, self._number(view), report, context)
 
     def effect(self, change: Transition) -> Effect:
         number = self._number(change.before)
@@ -236,7 +238,9 @@ class MarkCollected(_PickupReport):
     records = (fulfillments.HandedOver,)
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return mark_shipped.report_shipment(view, self._checked_number(view), context, by=context.actor)
+        number = self._checked_number(view)
+        report = mark_shipped.report_shipment(view, number, context, by=context.actor)
+        return with_count_check(view, number, report, context)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -53,3 +53,20 @@ def test_the_stock_is_right_if_staff_add_the_units_and_count_after_the_release(o
     shop.release()
     count(shop, 2)
     assert (shop.stock("cup").on_hand, shop.stock("cup").allocated, shop.items()) == (2, 0, [])
+
+
+@pytest.mark.parametrize(("is_counted", "expected"), [(True, ["check-1-1"]), (False, [])])
+def test_reporting_a_lost_shipment_after_a_count_asks_for_another_count(open_shop, restore, is_counted, expected):
+    shop = open_shop(Policy(sender="person"))
+    shop.submit()
+    backup = shop.back_up()
+    report = c.ShipParcel("o1", parcel=1, lines={1: 2})
+    shop.do(report)
+    restore(shop, backup)
+    shop.clock.advance(timedelta(hours=2))
+    shop.work()
+    assert not shop.view("o1").fulfillments[1].handed_over
+    if is_counted:
+        count(shop, 28)
+    shop.do(report)
+    assert [key for key in shop.items() if key.startswith("check")] == expected

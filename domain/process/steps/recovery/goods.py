@@ -12,6 +12,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.lost_shipments import has_left
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps import departures, parcels, picking
 from orderwright.domain.process.steps.allocation import allocate, split_physical_and_digital, stock_to_allocate
@@ -134,17 +135,26 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
 
 def question_later_count(view: OrderView, number: int, context: Context) -> Changes:
     """Ask for a new count if the parcel's units may have been missing from one, so that they are deducted twice."""
-    parcel, restore = view.fulfillments[number], context.restore
+    parcel = view.fulfillments[number]
+    since = context.restore.since if context.restore else require_placed(view).placed_at  # a command has no restore
     is_asked = any(check.cause == "deduction" for check in parcel.checks)
-    if restore is None or parcel.created is None or parcel.is_untracked() or is_asked:
+    if parcel.created is None or parcel.is_untracked() or is_asked:
         return ()
     doubtful = []
     for units in parcel.units:
         stream = stock_stream(parcel.created.warehouse, units.sku)
         counted_at = context.stock[stream].counted_at if stream in context.stock else None
-        if counted_at and counted_at > restore.since:
+        if counted_at and counted_at > since:
             doubtful.append(units)
     return request_check(view, number, "deduction", doubtful, context)
+
+
+def with_count_check(view: OrderView, number: int, report: Changes, context: Context) -> Changes:
+    """Add `question_later_count` to an operator's report of a shipment that a restore may have lost."""
+    may_be_lost = HoldReason.RECOVERY in view.order.holds or has_left(view, number)
+    if view.fulfillments[number].has_left() or not may_be_lost:
+        return report
+    return report + question_later_count(after(view, report), number, context)
 
 
 def _plan(draft: Draft, number: int) -> str:
