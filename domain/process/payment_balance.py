@@ -56,6 +56,7 @@ def balance(view: OrderView) -> Balance:
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
     overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
+    missing = shipped.amount - (kept - repaid(view))
     return Balance(
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
@@ -67,7 +68,7 @@ def balance(view: OrderView) -> Balance:
         kept=kept,
         shipped=shipped.amount,
         overpaid=max(0, overpaid),
-        shortfall=max(0, min(unexplained_external_refunds(view, currency) - intended, shipped.amount - kept)),
+        shortfall=max(0, min(unexplained_external_refunds(view, currency) - intended, missing)),
     )
 
 

@@ -61,4 +61,7 @@ def to_refund(view: OrderView, value: int) -> int:
 def _shortfall(view: OrderView, value: int) -> int:
     promised = max(0, failed_external_refunds(view))  # the shop owes it, or has paid it another way
     taken_back = unexplained_external_refunds(view, value_paid(view).currency) + promised
-    return taken_back and max(0, min(taken_back, value - to_charge(view, value) - balance(view).kept + promised))
+    if not taken_back:
+        return 0
+    kept = balance(view).kept - promised - view.process.settled.get("overpayment", 0)
+    return max(0, min(taken_back, value - to_charge(view, value) - kept))

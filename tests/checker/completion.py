@@ -1,5 +1,6 @@
 """Completion invariants (K8, K18 to K20): no stuck orders, no leftover jobs, and every side effect exactly once."""
 
+import re
 from collections import Counter
 from datetime import timedelta
 
@@ -174,7 +175,7 @@ def _compare_parcels(evidence: Evidence) -> Findings:
 
 
 def _compare_emails(evidence: Evidence) -> Findings:
-    sent = {row["key"] for row in evidence.ledger_rows("mails")}
+    sent = {re.sub(r":notify:restore-\d+:", ":notify:", row["key"]) for row in evidence.ledger_rows("mails")}
     for event in evidence.of_type("StepSucceeded"):
         key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
         if event.data["step"] == "notify" and key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
@@ -185,7 +186,7 @@ def _compare_emails(evidence: Evidence) -> Findings:
 
 
 def _part_and_ordinal(row: Row) -> str:
-    """Extract the part and ordinal from an email's key, `order:notify:part:ordinal`."""
+    """Extract the part and ordinal from an email's key, `order:notify[:restore-TIME]:part:ordinal`."""
     return ":".join(row["key"].split(":")[-2:])
 
 

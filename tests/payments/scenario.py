@@ -164,8 +164,9 @@ class Scenario:
     def appeal(self):
         for dispute in self._select("dispute", lambda it: it["status"] in {"won", "lost"}):
             self.account.set_status(dispute["id"], "appeal_needs_response")
-            self.oracle.losses = [loss for loss in self.oracle.losses if loss.object_id != dispute["id"]]
-            self._record_loss(dispute)
+            if dispute["id"] not in self._recorded_losses():  # otherwise the order has never seen a win
+                self.oracle.losses = [loss for loss in self.oracle.losses if loss.object_id != dispute["id"]]
+                self._record_loss(dispute)
 
     def settle_refund(self, status):
         for refund in self._select("refund", lambda it: it["status"] not in {"failed", status}):

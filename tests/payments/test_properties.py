@@ -22,6 +22,12 @@ from tests.plugins.seeds import run_seed
 
 BATCH_SIZE = 80
 REGRESSIONS = {
+    "a dispute takes back an overpayment that a clerk has already repaid": (
+        "clerk: submit; new_payment manual; lag ship; capture; clerk; dispute"
+    ),
+    "a clerk pays a failed refund of the whole order before its goods have shipped": (
+        "automatic clerk: stripe_refund; settle_refund failed; submit; clerk"
+    ),
     "staff refund a mismatched payment after our own refund of it failed": (
         "automatic too_little: submit; cancel; settle_refund failed; stripe_refund 500"
     ),
@@ -54,7 +60,7 @@ def hides(kind):
 
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
-    "no sync after a wait": (211, "release", sync, "_has_waited", returns(False)),
+    "no sync after a wait": (243, "release", sync, "_has_waited", returns(False)),
     "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
     "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
@@ -69,9 +75,15 @@ BUGS = {
     "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
 EDIT_BUGS = {
-    "an edit needs no payment": (23, "release", edits, "_spare", returns(9999)),
-    "a sync compares a payment that is being charged": (11, "fraud", payment_sync, "_is_being_charged", returns(False)),
-    "the payment of an edit is charged again": (11, "overcharge", capture_amounts, "has_credit", returns(False)),
+    "an edit needs no payment": (36, "release", edits, "_spare", returns(9999)),
+    "a sync compares a payment that is being charged": (
+        40,
+        "ledger",
+        payment_sync,
+        "_is_being_charged",
+        returns(False),
+    ),
+    "the payment of an edit is charged again": (24, "overcharge", capture_amounts, "has_credit", returns(False)),
 }
 
 
@@ -79,7 +91,7 @@ EDIT_BUGS = {
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
     for seed in range(first, first + BATCH_SIZE):
-        history = "bundle " * (seed % 4 == 0) + generate(seed, edits=seed % 3 == 0)
+        history = "bundle " * (seed % 4 == 0) + generate(seed, edits=seed % 3 == 0, clerk=seed % 5 < 3)
         if message := violation(history):
             pytest.fail(f"{message}\nTrace it with: python -m tests.payments '{shrink(history)}'")
 
@@ -194,7 +206,7 @@ def test_a_dispute_that_is_won_and_then_lost_on_appeal_is_a_shortfall(poll):
 
 
 def test_an_appeal_is_listed_although_its_dispute_was_dismissed():
-    scenario = run("manual: submit; ship; dispute; poll; decide won; poll; appeal; poll", finish=False)
+    scenario = run("manual: submit; ship; dispute; clerk; decide won; poll; appeal; poll", finish=False)
     assert [item.key for item in order_problems.order_items(scenario.view)] == ["dispute-1-appeal-1"]
 
 
