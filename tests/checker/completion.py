@@ -141,7 +141,11 @@ def effects_happened_once(evidence: Evidence) -> Findings:
         yield from ((table, f"{key} was executed {count} times") for key, count in keys.items() if count > 1)
     labels = Counter(row["fulfillment_id"] for row in evidence.ledger_rows("labels") if row["refunded_at"] is None)
     yield from ((name, f"has {count} paid labels") for name, count in labels.items() if count > 1)
-    emails = Counter((row["order_id"], row["template"], _part_and_ordinal(row)) for row in mails)
+    # After a restore, a new refund, return or cancellation can have the number of a lost one.
+    emails = Counter(
+        (row["order_id"], row["template"], _part_and_ordinal(row), *re.findall(r"restore-\d+", row["key"]))
+        for row in mails
+    )
     yield from (("mails", f"{email} was sent {count} times") for email, count in emails.items() if count > 1)
     yield from _compare_parcels(evidence)
     yield from _compare_emails(evidence)

@@ -10,7 +10,7 @@ from dataclasses import replace
 from decimal import Decimal
 
 from tests.checker.completion import REFUND_ORDINAL_BASE
-from tests.checker.evidence import Evidence, Row
+from tests.checker.evidence import Evidence, Row, parse_timestamp
 from tests.checker.restores import lost_calls
 
 ORDER, KEY, INSTALLATION = "orderwright_order", "orderwright_key", "orderwright_installation"
@@ -103,6 +103,10 @@ def email_ledger(emails: Sequence[Mapping[str, str]], evidence: Evidence) -> lis
     for call in lost_calls(evidence, "refund"):
         number = int(call["key"].split(":")[-2])
         known.append((f"{call['order_id']}:notify:0:{REFUND_ORDINAL_BASE + number}", call["order_id"]))
+    times = {row["at"] for row in evidence.rows("restores")}
+    times |= {event.data["restored_at"] for event in evidence.of_type("RecoveryChecked")}
+    for infix in {f":notify:restore-{parse_timestamp(at).timestamp():.0f}:" for at in times}:
+        known += [(key.replace(":notify:", infix), order_id) for key, order_id in known if ":restore-" not in key]
     keys = {hashlib.sha256(key.encode()).hexdigest()[:40]: (key, order_id) for key, order_id in known}
     rows = []
     for email in {email["Message-ID"]: email for email in emails}.values():

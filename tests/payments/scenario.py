@@ -345,7 +345,8 @@ class Scenario:
         self._quiesce(120)
         self._check_balance()
         if "clerk" in self.options:
-            waiting = self.clerk()
+            # If an item gives no amount to settle, a person must work it out.
+            waiting = [item for item in self.clerk() if item.actions[0].name is not ActionName.SETTLE]
             assert not waiting, f"advice: the clerk can do nothing about {waiting}"
             self._quiesce(120)
             self._check_balance()

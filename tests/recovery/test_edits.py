@@ -9,6 +9,7 @@ from orderwright import commands as c
 from orderwright.domain.process import Policy
 from orderwright.domain.process.actions import ActionName, Condition
 from orderwright.domain.process.hold_descriptions import hold_advice
+from tests.clerk import Clerk, Facts
 from tests.recovery.shop import STRIPE
 
 UPGRADE = {"swap": [c.Swap(line=2, sku="vase", amount=4000)]}
@@ -101,7 +102,9 @@ def test_a_parcel_that_shipped_with_a_replaced_label_is_reviewed_so_that_its_edi
     assert (result, "may have been edited" in detail) == ("review", True)
     assert (ActionName.REPEAT_EDIT, Condition.EDITED_AFTER_BACKUP) in [(a.name, a.when) for a in advice(shop)[1]]
 
-    shop.do(c.EditOrder("o1", **edit))
-    shop.release()
+    facts = Facts()
+    facts.is_true = lambda action: action.when is Condition.EDITED_AFTER_BACKUP and not shop.view("o1").order.edits
+    facts.lost_edit = lambda _action: c.EditOrder("o1", **edit)
+    assert Clerk(shop, facts).work_through("o1", kinds={"hold"}) == []
     wait(shop)
     assert (goods_and_calls(shop), shop.dead_letters(), shop.differences()) == (before, {}, [])
