@@ -1,6 +1,7 @@
 """Commands for stock that has not arrived yet: expected deliveries and transfers between warehouses."""
 
 import datetime as dt
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
@@ -177,11 +178,11 @@ class CancelIncomingStock(StockCommand):
         for command in commands:
             if (command.stream(), command.delivery) not in known:
                 raise NotFound(f"{command.warehouse} never expected {command.sku} in delivery {command.delivery}")
-        returned = [command for command in commands if command.lost is False]
-        histories = {
-            delivery: TransferHistory(delivery, [item for item in returned if item.delivery == delivery], context)
-            for delivery in {command.delivery for command in returned}
-        }
+        returned = defaultdict[str, list[StockCommand]](list)
+        for command in commands:
+            if command.lost is False:
+                returned[command.delivery].append(command)
+        histories = {delivery: TransferHistory(delivery, items, context) for delivery, items in returned.items()}
         return [command._plan(context, histories.get(command.delivery)) for command in commands]  # noqa: SLF001
 
     def _plan(self, context: StockContext, history: TransferHistory | None) -> StockPlan:

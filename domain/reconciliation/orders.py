@@ -13,6 +13,7 @@ from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.order_problems import Kind, order_items
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.surplus import unbilled_surplus
 from orderwright.domain.reconciliation.ledgers import Difference
 from orderwright.domain.streams import fulfillment_id
@@ -105,7 +106,7 @@ def _unresolved(view: OrderView, lines: list[OrderLine], units: int) -> int:
     if units <= 0:
         return 0
     refunded = sum(refund.amount() for refund in view.payment.refunds.values())
-    refunded += sum(refund.amount.amount for refund in view.payment.external_refunds.values())
+    refunded += view.payment.refunded_externally(require_placed(view).total.currency)
     refunded += sum(refund.amount.amount for refund in view.process.outside_refunds)
     price = min(line.amount * units // line.quantity for line in lines)
     return 0 if refunded and refunded >= price else units

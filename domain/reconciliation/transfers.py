@@ -12,6 +12,7 @@ from orderwright.domain.streams import stock_stream, warehouse_and_sku
 
 RETENTION = timedelta(days=31)
 """A transfer that adds up is forgotten after this time without an event, which bounds the memory."""
+_DeliveryEvent = stocks.StockReceived | stocks.StockExpected | stocks.IncomingStockCancelled | stocks.StockTransferred
 
 
 @dataclass(slots=True, kw_only=True)
@@ -82,12 +83,14 @@ class TransferReconciler:
             there = f"{totals.in_transit.total()} in transit"
             yield (sku, delivery), Difference(kind=kind, order_id="", subject=subject, here=here, there=there)
 
-    def _read_delivery(self, stream: str, warehouse: str, sku: str, event: "_DeliveryEvent") -> None:
+    def _read_delivery(self, stream: str, warehouse: str, sku: str, event: _DeliveryEvent) -> None:
         totals = self._transfers.get((sku, event.delivery))
-        if totals is None and (origin := _origin(warehouse, event)):
+        origin = _origin(warehouse, event)
+        if totals is None and origin:
             totals = _Totals(origin=origin, booked_at=event.at, changed_at=event.at)
             self._transfers[sku, event.delivery] = totals
-        if totals is None or (isinstance(event, stocks.StockExpected) and not event.origin):
+        is_from_supplier = isinstance(event, stocks.StockExpected) and not origin
+        if totals is None or is_from_supplier:
             self._supplied.add(hash((stream, event.delivery)))
             return
         totals.changed_at = event.at
@@ -137,9 +140,6 @@ class TransferReconciler:
                 for key, totals in self._transfers.items()
                 if not totals.adds_up() or now - totals.changed_at <= RETENTION
             }
-
-
-_DeliveryEvent = stocks.StockReceived | stocks.StockExpected | stocks.IncomingStockCancelled | stocks.StockTransferred
 
 
 def _origin(warehouse: str, event: _DeliveryEvent) -> str:
