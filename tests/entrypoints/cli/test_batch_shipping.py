@@ -12,6 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.registry import app
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive
 
 
@@ -120,6 +121,17 @@ def test_a_change_between_the_plan_and_the_shipment_stops_the_parcel(shop):
     for plan, reason in zip(plans, ("on hold", "was cancelled", "changed since the preview"), strict=True):
         with pytest.raises(CommandRefused, match=reason):
             shipper.ship(plan)
+
+
+def test_the_pick_list_marks_a_changed_parcel_and_a_batch_skips_it(shop, run, database):
+    place(shop, "same", "less")
+    shop.handler.execute(CancelOrder("less", lines={1: 1}), actor="test")
+    await_pick_list(shop, 1, "less")
+    catch_up(database)
+    listed = CliRunner().invoke(app, ["parcels", "list"], env={"DATABASE_URL": database, "COLUMNS": "300"})
+    assert listed.stdout.count("CHANGED: if it is packed, take out 1 x cup") == 1
+    assert "its contents changed, so take out 1 x cup" in run("same", "less")[1]
+    assert [shop.view(order_id).fulfillments[1].has_left() for order_id in ("same", "less")] == [True, False]
 
 
 def test_the_preview_counts_the_shipping_fee_once_for_two_parcels_of_an_order(shop):

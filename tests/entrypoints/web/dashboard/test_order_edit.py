@@ -11,6 +11,7 @@ from orderwright.domain.process import Policy
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.domain.examples import an_order
 from tests.entrypoints.web.dashboard.browser import ParsedPage
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive, order_placed_request
 
 LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7.00"}
@@ -52,6 +53,15 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
     assert "tok_second" not in str([logs, done.headers, ParsedPage(preview.text).forms[-1][0], page])
     for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 captured EUR 3.66"):
         assert text in words(ParsedPage(page).text)
+
+
+def test_the_pick_list_and_the_parcel_page_show_what_an_edit_changed(shop, placed, admin, database):
+    shop.handler.execute(commands.EditOrder("1", swap=[commands.Swap(line=2, sku="lid")]), actor="colleague")
+    drive(shop, lambda: shop.event_types("1").count("PickAccepted") == 2, wake_ready_jobs=True)
+    catch_up(database)
+    change = "it is packed, take out 1 x pot and put in 1 x lid"
+    for path in ("/warehouse", "/warehouse/parcel/1/1"):
+        assert f"Changed. If {change}" in words(ParsedPage(admin.get(path).text).text)
 
 
 def test_a_conflict_keeps_the_input_and_needs_a_new_review(shop, placed, admin):

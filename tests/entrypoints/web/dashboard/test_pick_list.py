@@ -136,6 +136,7 @@ def test_a_selection_ships_once_and_without_the_parcels_that_changed(shop, admin
     shop.handler.execute(CancelOrder("o2", lines={1: 1}), actor="test")
     drive(shop, lambda: shop.closed("o10") and shop.view("o2").order.cancelled, wake_ready_jobs=True)
     drive(shop, lambda: is_picking(shop, "o2") and not shop.view("o2").fulfillments[1].outdated, wake_ready_jobs=True)
+    shop.handler.execute(PackParcel("o2", lines={1: 2, 2: 1}), actor="test")
 
     for summary in ("Effect: capture EUR 44.99.", "This form was already submitted"):
         result = text(confirm(admin, review))
