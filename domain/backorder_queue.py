@@ -9,7 +9,7 @@ A queue can be very long, so the common cases are decided from its totals.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from heapq import merge
 from itertools import groupby
@@ -67,32 +67,34 @@ class BackorderQueue:
         """
         stocks = {warehouse: ledger.stock() for warehouse, ledger in self._ledgers.items()}
         queues = {queue._sku: queue for queue in (self, *parts)}  # noqa: SLF001
-        free = {sku: queue._unallocated() for sku, queue in queues.items()}  # noqa: SLF001
-        left, is_queued = free[self._sku], any(order_id in stock.backorders for stock in stocks.values())
-        has_choice = sum(units > 0 for units in left.values()) > 1
-        entries: Iterator[Entry]
-        if has_choice and any(_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in left):
-            entries = merge(*(queue.entries() for queue in queues.values()), key=_place)
-        elif all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
-            return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
-        elif not (is_queued or since) and self._only_totals_matter(left):
-            for home, only_at, quantity in self._usable_totals(left):
-                _reserve(left, home, only_at, quantity)
-            return left
-        else:
-            entries = self.entries()
-        for (place, other), group in groupby(entries, key=_place):
-            order = list(group)
-            is_own = other == order_id and any(entry.sku == self._sku for entry in order)
-            is_reached = is_own if is_queued else since is not None and place > since
-            if is_reached or not any(left.values()):
-                break
-            _reserve_for_order(free, order)
-        return left
+        free_by_sku = {sku: queue._unallocated() for sku, queue in queues.items()}  # noqa: SLF001
+        free = free_by_sku[self._sku]
+        stocked = [warehouse for warehouse, units in free.items() if units]
+        own = next((stock.claim_of(order_id) for stock in stocks.values() if order_id in stock.backorders), None)
+        place = (own.since or BEFORE_ALL) if own else since
 
-    def gainers(self, changes: Mapping[str, int]) -> list[Entry]:
-        """Return the orders that gain from the latest uncommitted events, whose number is given by warehouse."""
-        if not self._may_have_gainers(changes):
+        has_whole_bundle = any(_whole(bundle, free_by_sku, name) for bundle in self.bundles() for name in stocked)
+        if has_whole_bundle and len(stocked) > 1:
+            entries = merge(*(queue.entries() for queue in queues.values()), key=_place)
+            return self._walk(entries, free_by_sku, order_id if own else None, place)
+        if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
+            return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
+        totals = self._usable_totals(free)
+        sequence_matters = len(totals) > 1 and any(only_at for _, only_at, _ in totals)
+        if sequence_matters:
+            return self._walk(self.entries(), free_by_sku, order_id if own else None, place)
+        left = _left_by(totals, free)
+        if place is None or not totals or all(left[warehouse] >= needed for warehouse in stocked):
+            return left
+        kinds = {(home, only_at) for home, only_at, _ in totals}
+        return _left_by([(*kind, self._ahead(*kind, order_id, place)) for kind in kinds], free)
+
+    def gainers(self, changes: Mapping[str, int], may_be_whole: Callable[[Recipe, str], bool]) -> list[Entry]:
+        """Return the orders that gain from the latest uncommitted events, whose number is given by warehouse.
+
+        `may_be_whole` says whether a warehouse may have all parts of a bundle.
+        """
+        if not self._may_have_gainers(changes, may_be_whole):
             return []
         shares = list(self._shares())
         undone = {warehouse: self._ledgers[warehouse].rewind(count) for warehouse, count in changes.items()}
@@ -120,10 +122,33 @@ class BackorderQueue:
             if quantity and any(free.get(warehouse) for warehouse in only_at or free)
         ]
 
-    def _only_totals_matter(self, free: Mapping[str, int]) -> bool:
-        """Return whether the orders leave the same units in any sequence, because none or all have one restriction."""
-        totals = self._usable_totals(free)
-        return len(totals) <= 1 or not any(only_at for _, only_at, _ in totals)
+    def _walk(
+        self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
+    ) -> dict[str, int]:
+        """Reserve for one order after the other, up to the `queued` order or else to `place`, and return the rest."""
+        for (since, order_id), group in groupby(entries, key=_place):
+            order = list(group)
+            is_own = order_id == queued and any(entry.sku == self._sku for entry in order)
+            is_reached = is_own if queued else place is not None and since > place
+            if is_reached or not any(free[self._sku].values()):
+                break
+            _reserve_for_order(free, order)
+        return free[self._sku]
+
+    def _ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
+        """Add up the units of one kind that wait at `home` ahead of an order, until they need all the stock."""
+        stock, total = self._ledgers[home].stock(), 0
+        enough = sum(self._unallocated().values())
+        own_home = next((name for name, ledger in self._ledgers.items() if order_id in ledger.stock().backorders), home)
+        is_home = order_id in stock.backorders
+        for other, quantity in stock.backorders.items():
+            claim = stock.claim_of(other)
+            is_reached = other == order_id if is_home else (claim.since or BEFORE_ALL, home) > (place, own_home)
+            if is_reached or total >= enough:
+                break
+            if claim.only_at == only_at:
+                total += quantity
+        return total
 
     def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
         """Yield what each order can get: in total, or by warehouse if a bundle needs the units in one place."""
@@ -137,7 +162,7 @@ class BackorderQueue:
             if total:
                 yield entry, by_warehouse if entry.claim.bundle else {"": total}
 
-    def _may_have_gainers(self, changes: Mapping[str, int]) -> bool:
+    def _may_have_gainers(self, changes: Mapping[str, int], may_be_whole: Callable[[Recipe, str], bool]) -> bool:
         """Check from the totals alone whether any order might gain. Filling a backorder normally frees nothing."""
         if not any(ledger.stock().backordered for ledger in self._ledgers.values()):
             return False
@@ -148,12 +173,10 @@ class BackorderQueue:
         if any(effect.moved for effect in effects.values()):
             return True
         stocked = [warehouse for warehouse, effect in effects.items() if free[warehouse] or effect.had_stock]
-        is_particular = any(
-            quantity and (only_at or bundle)
-            for ledger in self._ledgers.values()
-            for (only_at, bundle), quantity in ledger.demand.items()
-        )
-        if is_particular and len(stocked) > 1:
+        not_reduced = [warehouse for warehouse, effect in effects.items() if effect.freed >= 0]
+        has_restriction = any(only_at for _, only_at, _ in self._usable_totals(free))
+        may_ship_bundle = any(may_be_whole(bundle, name) for bundle in self.bundles() for name in not_reduced)
+        if len(stocked) > 1 and (has_restriction or may_ship_bundle):  # it matters where the units are
             return any(effect.freed > 0 for effect in effects.values())
         was_short = any(effect.was_short for effect in effects.values())
         return was_short and sum(effect.freed for effect in effects.values()) > 0
@@ -184,6 +207,13 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
                 in_bundles[part.sku] += count * part.quantity
     for entry in entries:
         _reserve(free[entry.sku], entry.home, entry.claim.only_at, max(0, entry.quantity - in_bundles[entry.sku]))
+
+
+def _left_by(totals: Iterable[tuple[str, tuple[str, ...], int]], free: Mapping[str, int]) -> dict[str, int]:
+    left = dict(free)
+    for home, only_at, quantity in totals:
+        _reserve(left, home, only_at, quantity)
+    return left
 
 
 def _reserve(free: dict[str, int], home: str, only_at: tuple[str, ...], quantity: int) -> int:

@@ -81,7 +81,9 @@ def test_exactly_the_orders_that_can_get_more_are_woken():
             ledgers[home].propose(stocks.BackorderWithdrawn(order_id=order.order_id))
         queue = BackorderQueue("cup", ledgers)
         entries = list(queue.entries())
-        woken = queue.gainers({name: ledger.version - versions[name] for name, ledger in ledgers.items()})
+        woken = queue.gainers(
+            {name: ledger.version - versions[name] for name, ledger in ledgers.items()}, lambda *_: True
+        )
         assert [entry.order_id for entry in woken] == [
             order_id
             for order_id, share in walk(free, orders)[1].items()
@@ -97,12 +99,14 @@ def test_filling_a_long_queue_reads_each_order_a_few_times(stocked, terms, monke
     for number in range(300):
         ledgers["a"].apply(waiting(number, 1, **terms))
     ledgers[stocked].apply(received(200))
+    if stocked == "b" and "bundle" in terms:
+        ledgers["a"].apply(received(50))  # the other part is only at b
     queue, reads, claim_of = BackorderQueue("cup", ledgers), [], stocks.Stock.claim_of
     monkeypatch.setattr(stocks.Stock, "claim_of", lambda stock, name: reads.append(name) or claim_of(stock, name))
     for number in range(200):
-        assert queue.available_to("new", 1)[stocked] == 0
+        assert not any(queue.available_to("new", 1).values())
         assert queue.available_to(f"o{number}", 1)[stocked]
         ledgers[stocked].propose(stocks.StockAllocated(fulfillment_id=f"o{number}+1", order_id="o", quantity=1))
         ledgers["a"].propose(stocks.BackorderWithdrawn(order_id=f"o{number}"))
-        assert queue.gainers({"a": 2} if stocked == "a" else {"a": 1, "b": 1}) == []
+        assert queue.gainers({"a": 2} if stocked == "a" else {"a": 1, "b": 1}, lambda _, name: name == stocked) == []
     assert len(reads) <= 3 * 200

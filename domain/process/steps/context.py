@@ -14,6 +14,7 @@ from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.backorder_queue import BackorderQueue
+from orderwright.domain.bundles import Recipe
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, extend
@@ -114,8 +115,16 @@ class StockBook:
         for stream, _ in applied:
             warehouse, sku = warehouse_and_sku(stream)
             changes[sku][warehouse] += 1
-        gainers = [entry for sku in changes for entry in self.queue(sku, self._warehouses).gainers(changes[sku])]
+        gainers = [
+            entry
+            for sku in changes
+            for entry in self.queue(sku, self._warehouses).gainers(changes[sku], self._may_be_whole)
+        ]
         return list(dict.fromkeys(entry.order_id for entry in sorted(gainers, key=lambda entry: entry.since)))
+
+    def _may_be_whole(self, bundle: Recipe, warehouse: str) -> bool:
+        parts = {stock_stream(warehouse, part.sku): part.quantity for part in bundle}
+        return all(stream not in self or self[stream].unallocated() >= units for stream, units in parts.items())
 
     @cached_property
     def _warehouses(self) -> set[str]:
