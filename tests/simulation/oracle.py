@@ -146,5 +146,5 @@ class Oracle:
                 self.report(stream, f"{quantity} allocated to {name}, which is {parcel}")
         for order_id, quantity in stock.queue.items():
             backordered = self.orders[order_id].backorders[warehouse, sku]
-            if backordered != quantity:
+            if backordered != quantity - stock.reserved[order_id]:
                 self.report(stream, f"{order_id} is queued for {quantity}, but waits for {backordered}")

@@ -17,6 +17,7 @@ class Stock:
     allocated: Counter[str] = field(default_factory=Counter)
     restored: Counter[str] = field(default_factory=Counter)
     queue: dict[str, int] = field(default_factory=dict)
+    reserved: dict[str, int] = field(default_factory=dict)
     deliveries: set[str] = field(default_factory=set)
 
     def free(self) -> int:
@@ -66,7 +67,8 @@ def _shipped(stock: Stock, event: Any) -> None:
 
 
 def _queued(stock: Stock, event: Any) -> None:
-    stock.queue[event.order_id] = event.quantity - event.reserved
+    stock.queue[event.order_id] = event.quantity
+    stock.reserved[event.order_id] = event.reserved
 
 
 def _withdrawn(stock: Stock, event: Any) -> None:
