@@ -20,7 +20,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
-from orderwright.domain.process import OrderView, OutsideRefundApproved, lost_refunds
+from orderwright.domain.process import OrderView, OutsideRefundApproved, lost_refunds, non_gateway_refunds
 from orderwright.domain.process.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.process.payment_balance import refund_limit
 from orderwright.domain.process.payment_sync import is_explained
@@ -281,7 +281,8 @@ class CollectPayment(OrderCommand):
             view = change.before
             return _charge_again(view) if self.how is Collection.AGAIN else Effect(settled=_unpaid_amount(view))
         before, after = value_handed_over(change.before), value_handed_over(change.after)
-        amount = Money(amount=after.amount - before.amount, currency=after.currency)
+        repaid = non_gateway_refunds.repaid_unused(change.before) - non_gateway_refunds.repaid_unused(change.after)
+        amount = Money(amount=after.amount - before.amount + repaid, currency=after.currency)
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
         # The cancellation released the authorization, so the gateway may decline a new one.
         return (

@@ -159,7 +159,11 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
         case "addition" if parcel.has_left():
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
-            return problem, _SHIPPED_ADDITION_ACTION, (dismiss, *_claims(view, check))
+            return (
+                problem,
+                _SHIPPED_ADDITION_ACTION,
+                (dismiss, *_claims(view, check), *recounts(warehouse, check.request.units)),
+            )
         case "addition":
             problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
             return problem, _ADDITION_ACTION, (dismiss, report_if_left)
@@ -178,6 +182,11 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             )
             write_offs = _correct_stock(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
             return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs)
+
+
+def recounts(warehouse: str, units: Sequence[Units]) -> list[Action]:
+    """Return the counts that precede an item's other actions, and do not resolve it."""
+    return [replace(action, then_dismiss=False) for action in _correct_stock(ActionName.COUNT_STOCK, warehouse, units)]
 
 
 def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:

@@ -105,6 +105,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: PLR0911 - one ca
     if unpaid := funding(view, value).unpaid:
         action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
         return action, (cancel, override)
+    if not view.has_unshipped_goods() and reason is not HoldReason.PAYMENT_REVIEW:
+        return "Nothing is left to ship or cancel. Review the order, then release it.", (release,)
     action = "Review the order, then release or cancel it."
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)

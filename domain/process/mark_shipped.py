@@ -4,11 +4,13 @@ from collections.abc import Sequence
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
-from orderwright.domain.bundles import loose_components, require_whole
+from orderwright.domain.bundles import loose_components, require_whole, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import editing
+from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.steps.allocation import create_parcel
 from orderwright.domain.process.steps.context import (
     Changes,
@@ -18,6 +20,7 @@ from orderwright.domain.process.steps.context import (
     on_fulfillment,
     on_order,
     release,
+    request_check,
     require_placed,
 )
 from orderwright.domain.process.steps.departures import record_shipped, require_parcel
@@ -44,6 +47,8 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     parcel = require_parcel(view, number)
     bundles = require_placed(view).bundles
     units = units_in(parcel.reportable_units(), with_current_lines(view, number, units))
+    left_out = _additions_left_out(view, number, units)
+    units = add_units(units, left_out)
     in_bundles = subtract_units(units, loose_components(bundles, parcel.removed))  # an edit may have kept their rest
     require_whole(bundles, in_bundles, ". If a part was left out, reship or refund that part afterward")
     changes: Changes = ()
@@ -55,6 +60,8 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
         after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
     )
     changes += shipped
+    unclaimed = subtract_units(left_out, units_of(view, view.returns.claimed(number)))
+    changes += request_check(view, number, "addition", unclaimed, context)
     return changes + _name_carrier(after(view, changes), number, context, by=by, carrier=carrier)
 
 
@@ -93,6 +100,21 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     """Return whether a report names another tracking number or carrier than the recorded ones."""
     shown = parcel.as_shipped()
     return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
+
+
+def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the added units that a report omits, but that cannot move to another parcel.
+
+    They belong to a bundle that left, or were recorded as shipped before staff were asked what the box contained. They
+    stay recorded as shipped, and a check asks a person to reship or refund them.
+    """
+    parcel = view.fulfillments[number]
+    added = [item for check in parcel.checks if check.cause == "addition" for item in check.units]
+    is_answer = parcel.has_left() and questioned_units(view, number, "shortage", "removal")
+    omitted = subtract_units(parcel.shipped_units(), units)
+    if not is_answer:
+        omitted = common_units(omitted, rest_of_bundles(require_placed(view).bundles, units))
+    return common_units(omitted, added) if units else ()
 
 
 def _name_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:
@@ -155,4 +177,4 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     if blocked:
         return changes
     setup = WarehouseSetup.of(parcel.created) if parcel.created else WarehouseSetup()
-    return changes + create_parcel(view, new_assignment, setup, context, ahead_of_queue=True)
+    return changes + create_parcel(view, new_assignment, setup, context)

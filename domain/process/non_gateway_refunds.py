@@ -36,3 +36,8 @@ def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
     for units in view.order.cancelled:
         kept[units.line] -= units.quantity
     return max(0, placed.settled_elsewhere() - gross_value(placed, kept - Counter(cancelling)))
+
+
+def repaid_unused(view: OrderView) -> int:
+    """Return the part of `unused` that an operator has paid back."""
+    return min(unused(view), max(0, view.process.settled.get("outside", 0) - refunded(view)))

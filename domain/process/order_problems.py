@@ -1,5 +1,6 @@
 """Find an order's problems that need an operator's action, such as a disputed payment or a lost parcel."""
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
@@ -32,7 +33,7 @@ from orderwright.domain.process.shop_changes import can_still_ship, has_shipped,
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
-from orderwright.domain.process.surplus import cancelled_surplus, unbilled_surplus
+from orderwright.domain.process.surplus import cancelled_surplus, reason_not_to_collect, unbilled_surplus
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money, Units, add_units, by_line, common_units
@@ -369,7 +370,7 @@ def _surplus(view: OrderView) -> Iterator[Item]:
         actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
         if number in cancelled_surplus(view):
             action = "Charge for the goods, or take them back with a return."
-            actions = [*_collect(view), *actions]
+            actions = [*(way for way in _collect(view) if _can_collect_surplus(view, way)), *actions]
         key = f"unbilled-{number}"
         if parcel.sent != _first_sent(parcel):
             key += f"-{by_line(parcel.sent).total()}"
@@ -379,9 +380,24 @@ def _surplus(view: OrderView) -> Iterator[Item]:
             key=key,
             tag=f"shipped {cause}",
             problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
-            action=f"{action} If you counted these SKUs while the parcel was packed, count them again.",
-            actions=(*actions, _dismiss(view, key)),
+            action=f"{action} If you counted the order's unpaid SKUs while they were packed, count them again.",
+            actions=(*actions, _dismiss(view, key), *_surplus_recounts(view)),
         )
+
+
+def _can_collect_surplus(view: OrderView, action: Action) -> bool:
+    return not reason_not_to_collect(view, charge=action.name is ActionName.CHARGE_AGAIN)
+
+
+def _surplus_recounts(view: OrderView) -> Iterator[Action]:
+    """Yield the counts for all of the order's parcels, because one charge or return resolves all their items."""
+    by_warehouse = defaultdict[str, list[Units]](list)
+    for number, units in unbilled_surplus(view).items():
+        parcel = view.fulfillments[number]
+        if parcel.created and not parcel.is_untracked():
+            by_warehouse[parcel.created.warehouse] += units
+    for warehouse, counted in by_warehouse.items():
+        yield from goods_checks.recounts(warehouse, counted)
 
 
 def _first_sent(parcel: Fulfillment) -> tuple[Units, ...]:

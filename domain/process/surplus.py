@@ -8,10 +8,20 @@ from collections.abc import Sequence
 
 from orderwright.domain.bundles import loose_components
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process.capture_amounts import gross_value, unused_credit
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.values import Units, common_units, subtract_units
+from orderwright.domain.values import Units, by_line, common_units, subtract_units
 
 UnitsByParcel = dict[int, tuple[Units, ...]]
+
+_UNKNOWN_AMOUNT = (
+    "money for this order was taken or returned outside Orderwright, so the amount to charge is unknown; bill the "
+    "customer another way, then record it as paid elsewhere"
+)
+_PREPAID = (
+    "the customer has paid in advance for goods that have not shipped, and these goods would use up that money; try "
+    "again when the rest has shipped or is cancelled"
+)
 
 
 def surplus(view: OrderView) -> UnitsByParcel:
@@ -48,6 +58,18 @@ def unbilled_surplus(view: OrderView) -> UnitsByParcel:
 def cancelled_surplus(view: OrderView) -> UnitsByParcel:
     """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it."""
     return _take(_without(_with_customer(view), owed_surplus(view)), view.order.cancelled)
+
+
+def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:
+    """Return why the cancelled surplus cannot be charged, or else recorded as paid or written off, or an empty string."""
+    if charge:
+        is_unknown = view.payment.external_captures or view.process.settled
+        return _UNKNOWN_AMOUNT if is_unknown else ""
+    placed = view.order.placed
+    parcels = [parcel for parcel in view.fulfillments.values() if parcel.handed_over]
+    shipped = by_line(units for parcel in parcels for units in parcel.units)
+    is_prepaid = unused_credit(view) or (placed and placed.settled_elsewhere() > gross_value(placed, shipped))
+    return _PREPAID if is_prepaid and view.has_unshipped_goods() else ""
 
 
 def _with_customer(view: OrderView) -> UnitsByParcel:

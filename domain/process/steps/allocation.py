@@ -73,7 +73,7 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if plan is None:
         return _hold_for_lack_of_warehouse(view, context)
     claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
-    if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
+    if not (plan.parcels or plan.missing or digital) and order.plans and plan.backorders == order.backorders:
         return _wait_for_stock(view, _update_queues(view, claims, context), context)
     restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
     parts = (*new_parcels, ("", digital)) if digital else new_parcels

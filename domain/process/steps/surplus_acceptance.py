@@ -13,7 +13,7 @@ from orderwright.domain.process.capture_amounts import outstanding_value, parcel
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.allocation import end_plans
 from orderwright.domain.process.steps.context import Changes, Context, after, on_fulfillment, on_order, on_payment
-from orderwright.domain.process.surplus import cancelled_surplus, owed_surplus
+from orderwright.domain.process.surplus import cancelled_surplus, owed_surplus, reason_not_to_collect
 from orderwright.domain.process.warehouse_selection import WarehouseSetup
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units
@@ -32,11 +32,8 @@ def accept_cancelled(
     """Accept the cancelled surplus, and charge for it unless `how` settles it. Raises `CommandRefused`."""
     if view.payment.open or any(parcel.open for parcel in view.fulfillments.values()):
         raise CommandRefused("the order is waiting for the response to an earlier request; try again later")
-    if how is None and (view.payment.external_captures or view.process.settled):
-        raise CommandRefused(
-            "money for this order was taken or returned outside Orderwright, so the amount to charge is unknown; "
-            "bill the customer another way, then record it as paid elsewhere"
-        )
+    if reason := reason_not_to_collect(view, charge=how is None):
+        raise CommandRefused(reason)
     changes: Changes = ()
     for source, units in cancelled_surplus(view).items():
         number, accepted = accept_units(after(view, changes), source, units, context, was_cancelled=True)

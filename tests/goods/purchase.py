@@ -1,0 +1,136 @@
+"""What a customer has ordered, at which prices, and how much the customer has approved.
+
+Every amount here comes from the model's own submissions and edits. Orderwright supplies only line numbers and
+quantities, and `invariants.py` compares those with the goods.
+"""
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.values import by_line
+
+SKUS = ("cup", "pot")
+BUNDLES = {"set": {"pot": 1, "cup": 2}}
+DOWNLOAD = "ebook"
+SHIPPING = 499
+
+
+def goods_in(sku, quantity=1):
+    """Return the physical units of a product by SKU. A download has none."""
+    parts = {} if sku == DOWNLOAD else BUNDLES.get(sku, {sku: 1})
+    return +Counter({part: units * quantity for part, units in parts.items()})
+
+
+def by_sku(units):
+    """Return the physical units among Orderwright's `Units` by SKU."""
+    return sum((goods_in(item.sku, item.quantity) for item in units), Counter())
+
+
+def ordered(view, units):
+    """Return Orderwright's `Units` by line number, with bundles in place of their components."""
+    return by_line(as_ordered(view.order.placed.bundles, tuple(units)))
+
+
+@dataclass(frozen=True)
+class Line:
+    sku: str
+    quantity: int
+    amount: int
+
+    def price(self, quantity):
+        """Return the price of the first `quantity` units."""
+        return self.amount * quantity // self.quantity
+
+
+@dataclass
+class Edit:
+    """A requested edit. The customer has approved `due` for it, and has paid that in cash if `is_cash`."""
+
+    number: int
+    removed: Counter[int]
+    added: dict[int, Line]
+    due: int = 0
+    is_cash: bool = False
+
+
+@dataclass
+class Purchase:
+    """One order. A free replacement names the order that was `paid` for.
+
+    - `components`: the lines of the bundles' components, each with its share of the price, give or take a cent.
+    - `may_cancel`: the units that the customer has cancelled or edited out.
+    - `approved`: the submitted total and the approved payments of the applied edits.
+    - `cash`: what staff have collected outside the gateway, or have written off.
+    - `returned`: the goods that came back, by SKU. `claimed` are those that were replaced or refunded because a box
+      lacked them.
+    """
+
+    order_id: str
+    policy: str
+    lines: dict[int, Line]
+    paid: str = ""
+    components: dict[int, Line] = field(default_factory=dict)
+    approved: int = 0
+    paid_for_edits: int = 0
+    is_authorized: bool = False
+    cash: int = 0
+    edits: list[Edit] = field(default_factory=list)
+    pending: Edit | None = None
+    may_cancel: Counter[int] = field(default_factory=Counter)
+    returned: Counter[str] = field(default_factory=Counter)
+    claimed: Counter[str] = field(default_factory=Counter)
+    last_checked: object = None
+
+    def line(self, number):
+        return self.lines.get(number) or self.components[number]
+
+    def quantities(self):
+        return Counter({number: line.quantity for number, line in self.lines.items()})
+
+    def kept(self, view):
+        """Return the quantities that are not cancelled."""
+        return self.quantities() - ordered(view, view.order.cancelled)
+
+    def goods(self, quantities):
+        return sum((goods_in(self.line(number).sku, units) for number, units in quantities.items()), Counter())
+
+    def value(self, quantities, added=None):
+        """Return the price of these quantities and of the lines in `added`. The first physical unit bears the shipping."""
+        added = added or {}
+        lines = self.lines | added
+        quantities = quantities + Counter({number: line.quantity for number, line in added.items()})
+        is_digital = all(line.sku == DOWNLOAD for line in lines.values())
+        has_shipping = any(is_digital or lines[number].sku != DOWNLOAD for number in quantities)
+        return sum(lines[number].price(units) for number, units in quantities.items()) + SHIPPING * has_shipping
+
+    def due_for(self, view, edit):
+        """Return what the edit costs beyond the amount that the customer has approved."""
+        kept = self.kept(view)
+        value = self.value(kept - edit.removed, edit.added)
+        return max(0, value - max(self.approved, self.value(kept)))
+
+    def request(self, edit):
+        self.edits.append(edit)
+        self.pending = edit
+        self.cash += edit.due if edit.is_cash else 0
+
+    def follow(self, view):
+        """Take over the pending edit once Orderwright has applied it, and note the first authorization."""
+        edit = self.pending
+        status = view.order.edits[edit.number - 1].status if edit else "pending"
+        if status != "pending":
+            self.pending = None
+        if status == "applied":
+            self.lines |= edit.added
+            self.may_cancel += edit.removed
+            self.approved += edit.due
+            self.paid_for_edits += edit.due
+        for part in view.order.placed.lines:
+            if part.number not in self.lines and part.number not in self.components:
+                bundle = self.lines[part.bundle]
+                share = bundle.amount * part.quantity // goods_in(bundle.sku, bundle.quantity).total()
+                self.components[part.number] = Line(part.sku, part.quantity, share)
+        if view.payment.authorized and not self.is_authorized:  # it covers only what the order is then worth
+            self.is_authorized = True
+            self.approved = max(self.value(self.quantities() - self.may_cancel), self.paid_for_edits)

@@ -1,0 +1,101 @@
+"""Edited orders whose boxes left with other goods than planned. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.actions import ActionName
+from orderwright.domain.process.order_problems import order_items
+from tests.bundles.shop import BundleShop
+from tests.goods.purchase import by_sku
+
+ALL = {1: 3, 2: 1}
+COLLECTIONS = [ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, ActionName.WRITE_OFF_PAYMENT]
+
+
+@pytest.fixture
+def shop():
+    with closing(BundleShop()) as shop:
+        shop.fill(cup=5, pot=1, jug=1)
+        yield shop
+        assert shop.violations() == []
+
+
+def actions(shop, key):
+    return next(item.actions for item in order_items(shop.view("o1")) if item.key == key)
+
+
+def names(shop, key):
+    return [action.name for action in actions(shop, key)]
+
+
+def claims(shop):
+    offered = [action for item in order_items(shop.view("o1")) for action in item.actions]
+    return [by_sku(action.units) for action in offered if action.name is ActionName.RESHIP_PARCEL]
+
+
+def test_staff_can_report_that_a_shipped_box_had_the_old_unit_and_lacked_the_new_one(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="jug")]))
+    shop.do(c.ShipParcel("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    assert (shop.stock("pot").on_hand, claims(shop)) == (0, [{"jug": 1}])
+    assert names(shop, "check-1-3")[-1] is ActionName.COUNT_STOCK
+
+
+def test_a_box_that_left_before_it_became_a_bundle_is_listed_with_the_missing_components(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="set")]))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    assert claims(shop) == [{"cup": 2}]
+
+
+@pytest.mark.parametrize("payment", [{"payment": "tok_second"}, {"paid_by": "Cash"}])
+def test_a_write_off_does_not_use_the_payment_for_goods_that_must_still_ship(shop, payment):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="urn", amount=9000)], **payment))
+    shop.do(c.CancelOrder("o1", lines={1: 3}))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    assert not set(names(shop, "unbilled-1")) & set(COLLECTIONS[1:])
+    with pytest.raises(CommandRefused, match="paid in advance"):
+        shop.do(c.CollectPayment("o1", how="written_off"))
+    shop.fill(urn=1)
+    shop.ship()
+    assert shop.do(c.CollectPayment("o1", how="written_off")).effect.settled.amount == 4000
+    assert sum(shop.amounts("captures")) + 6000 * ("paid_by" in payment) == 9499
+
+
+def test_cash_that_was_paid_back_does_not_count_toward_cancelled_goods(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="pot", amount=5000)], paid_by="Cash"))
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.SettleMoneyOwed("o1", item="outside-2000", note="paid back"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert names(shop, "unbilled-1")[:2] == COLLECTIONS[1:]
+    assert shop.do(c.CollectPayment("o1", how="elsewhere")).effect.settled.amount == 6499
+
+
+def test_each_unpaid_parcel_advises_the_counts_of_all_because_one_charge_resolves_them(shop):
+    shop.fill("south", urn=1)
+    shop.order({"sku": "cup", "quantity": 1, "amount": 100}, {"sku": "urn", "quantity": 1, "amount": 100})
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.ShipParcel("o1", parcel=2))
+    counts = [(action.warehouse, action.sku) for action in actions(shop, "unbilled-1") if action.warehouse]
+    assert counts == [("north", "cup"), ("south", "urn")]
+
+
+def test_a_download_that_replaces_goods_is_delivered(shop):
+    ebook = {"sku": "ebook", "quantity": 1, "amount": 900, "digital": True}
+    shop.order(ebook, {"sku": "cup", "quantity": 2, "amount": 2000})
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="ebook", quantity=1)]))
+    assert shop.view("o1").order.to_plan() == ()
+
+
+def test_the_hold_of_a_shipped_order_does_not_advise_a_cancellation(shop):
+    shop.submit()
+    shop.do(c.HoldOrder("o1"))
+    shop.do(c.ShipParcel("o1"))
+    assert ActionName.CANCEL_ORDER not in names(shop, "hold-1")
