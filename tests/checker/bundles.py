@@ -26,10 +26,13 @@ def bundles_stay_whole(evidence: Evidence) -> Findings:
         yield from ((order_id, problem) for bundle in placed["bundles"] for problem in _expansion(placed, bundle))
         components = {line for bundle in placed["bundles"] for line in _recipe(bundle)}
         split: set[int] = set()
+        taken_over: set[int] = set()
         for event in events:
             if event.type == "UnitsRenumbered":
                 split |= _bundles_of(placed, [*event.data["before"], *event.data["after"]])
-            for units in _unit_sets(event):
+            if event.type == "OrderEdited":  # an added bundle takes over the backorders of single components
+                taken_over |= _bundles_of(placed, [item["units"] for item in event.data.get("backorders", [])])
+            for units in _unit_sets(event, taken_over):
                 if event.type in ("UnitsTakenOut", "UnitsAdded", "SentAnyway"):  # the rest stayed in the parcel
                     units = [item for item in units if item["line"] not in split]  # noqa: PLW2901
                 if loose := sorted(as_ordered(placed, by_line(units)).keys() & components):
@@ -86,12 +89,12 @@ def _expansion(placed: Row, bundle: Row) -> Iterator[str]:
             yield f"price: the components of line {line['number']} do not add up to its {name}"
 
 
-def _unit_sets(event: Event) -> Iterator[list[Row]]:
+def _unit_sets(event: Event, taken_over: set[int]) -> Iterator[list[Row]]:
     data = event.data
     if event.type in _MOVES_UNITS:
         yield data.get("units", [])
     if event.type == "OrderEdited":
         yield from (assignment["units"] for assignment in data.get("reduced", []))
     if event.type in ("FulfillmentPlanned", "LinesCancelled", "AssignmentExtended"):
-        yield [backorder["units"] for backorder in data.get("backorders", [])]
+        yield [item["units"] for item in data.get("backorders", []) if item["units"]["line"] not in taken_over]
         yield from (assignment["units"] for assignment in (*data.get("assignments", []), *data.get("reduced", [])))

@@ -73,11 +73,14 @@ class _Order:
     def __init__(self, order_id: str) -> None:
         self.model, self.steps = OrderModel(order_id), StepModel()
         self.addresses = 0
+        self.split_off: list[Row] = []
         self.departed: set[int] = set()
 
     def apply(self, event: Event) -> None:
         self.model.apply(event)
         self.steps.apply(event)
+        if event.category == "order":
+            self.split_off = event.data["units"] if event.type == "AssignmentReduced" else []
         self.addresses += event.type == "ShippingAddressChanged"
         if event.type in _DEPARTURES and (parcel := self.model.parcel_of(event)).kind != "digital":
             self.departed.add(parcel.number)
@@ -93,6 +96,8 @@ class _Order:
         match event.type:
             case "AuthorizationStarted" if not any(map(self._is_unpaid, self.model.shipped_parcels())):
                 return () if event.surcharge else POINTS[:1], 0  # a surcharge precedes its edit and the edit's steps
+            case "FulfillmentPlanned" if [item["units"] for item in data["assignments"]] == [self.split_off]:
+                return (), 0  # the rest of a partial shipment keeps its allocation in a new parcel
             case "FulfillmentPlanned" if data["assignments"] or any(b["units"]["quantity"] for b in data["backorders"]):
                 return POINTS[:2], 0
             case "LabelStarted" | "HandOverStarted" | "PickStarted":

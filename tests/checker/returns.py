@@ -94,12 +94,11 @@ def _replacements(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
     for event in evidence.of_type("ReturnSettled"):
         if order_id := event.data["replacement_id"]:
             link, model = links.pop(order_id, {}), fold(order_id, evidence.orders.get(order_id, []))
+            original = fold(event.subject, evidence.orders[event.subject])
             expected = (event.subject, event.data["number"], paid_by.get(event.subject, event.subject))
             if (link.get("order_id"), link.get("number"), link.get("paid_order_id")) != expected:
                 yield order_id, f"replacement: is not linked to {expected}"
-            elif in_lines_of(evidence.orders[event.subject][0].data, model.placed, model.ordered) != by_line(
-                event.data["units"]
-            ):
+            elif in_lines_of(original.placed, model.placed, model.ordered) != by_line(event.data["units"]):
                 yield order_id, "replacement: has other quantities than its return"
             elif model.placed["total"]["amount"] or model.authorized:
                 yield order_id, "replacement: is charged"

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.process.order_problems import order_items
-from tests.goods.warehouse import POLL_INTERVAL, Carrier
+from tests.goods.shop import POLL_INTERVAL, Carrier
 from tests.returns.shop import ReturnsShop
 
 BOX = (1, 3)

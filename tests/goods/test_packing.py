@@ -1,6 +1,5 @@
-"""Parcels that staff record as packed: single cases, and random days. `o1` has 3 cups and a pot."""
+"""Parcels that staff record as packed. `o1` has 3 cups and a pot."""
 
-from collections import Counter
 from contextlib import closing
 
 import pytest
@@ -11,8 +10,6 @@ from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
 from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.values import by_line
-from tests.goods.editing_warehouse import EditingWarehouse
 from tests.returns.shop import ReturnsShop
 
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
@@ -118,54 +115,3 @@ def test_a_cancelled_parcel_is_listed_until_it_is_unpacked(shop):
     assert problems(shop) == ["Parcel 1 is packed with 3 x cup, 1 x pot, but was cancelled"]
     shop.do(UnpackParcel("o1", parcel=1))
     assert (problems(shop), shop.view("o1").fulfillments[1].packed) == ([], ())
-
-
-class ScanningWarehouse(EditingWarehouse):
-    """Staff record every box that they pack or unpack. A count of the shelves then allows for the recorded boxes."""
-
-    def actions(self):
-        return [*super().actions(), self.repack, self.repack, *[self.inspect] * 4]
-
-    def pack(self):
-        before = list(self.boxes)
-        super().pack()
-        for box in self.boxes[len(before) :]:
-            if not self._do(PackParcel(box.order_id, parcel=box.number, lines=dict(box.lines))):
-                super().unpack(box)
-
-    def unpack(self, box=None):
-        if box := box or self._choose(lambda box: not (box.left or box.at_dock)):
-            super().unpack(box)
-            self._do(UnpackParcel(box.order_id, parcel=box.number), may_fail=False)
-
-    def repack(self):
-        if box := self._choose(lambda box: not (box.left or box.at_dock) and self._parcel(box).needs_repacking()):
-            self.unpack(box)
-            self.pack()
-
-    def count(self):
-        warehouse, sku = self._shelf()
-        parcels = [self._parcel(box) for box in self.boxes if box.warehouse == warehouse]
-        packed = sum(u.quantity for p in parcels if not p.has_left() for u in p.packed if u.sku == sku)
-        if difference := self.shelves[warehouse, sku] + packed - self.shop.stock(sku, warehouse).on_hand:
-            self._do(c.AdjustStock(warehouse, sku, difference, reason="count"))
-
-    def inspect(self):
-        """Compare the recorded boxes with the real ones. One with other contents than planned must be listed."""
-        boxes = {(box.order_id, box.number): box.lines for box in self.boxes}
-        for order_id in self.orders:
-            view = self.shop.view(order_id)
-            for number, parcel in view.fulfillments.items():
-                box = boxes.get((order_id, number), Counter())
-                is_wrong = bool(box) and (parcel.stood_down or box != by_line(parcel.units))
-                is_listed = f"check-{number}-packed" in self.shop.items(order_id)
-                assert parcel.has_left() or (by_line(parcel.packed), is_listed) == (box, is_wrong), "\n".join(self.log)
-
-
-@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 20))])
-def test_the_records_follow_the_scanned_boxes(seed):
-    warehouse = ScanningWarehouse(seed, bundles=bool(seed % 2))
-    with closing(warehouse.shop):
-        warehouse.run(40)
-        found = warehouse.violations()
-        assert not found, "\n".join([*found, *warehouse.log])

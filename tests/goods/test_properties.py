@@ -1,5 +1,6 @@
-"""Random days in a warehouse, and seeded bugs that the model must find."""
+"""Random histories of the physical model, and seeded bugs that it must find. `python -m tests.goods` runs more seeds."""
 
+from collections import Counter
 from contextlib import closing
 
 import pytest
@@ -12,24 +13,29 @@ from orderwright.domain.order import Order
 from orderwright.domain.process import mark_shipped, scheduling, warehouse_selection
 from orderwright.domain.process.steps import allocation, departures, edits, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
-from tests.goods.editing_warehouse import EditingWarehouse
-from tests.goods.supplied_warehouse import CountingWarehouse, SuppliedWarehouse
-from tests.goods.warehouse import PhysicalWarehouse
-
-STEPS = 40
+from tests.goods.warehouse import ACTIONS, Warehouse
 
 
-def violations(seed, kind=PhysicalWarehouse, *, bundles=False):
-    warehouse = kind(seed, bundles=bundles)
-    with closing(warehouse.shop):
-        warehouse.run(STEPS)
-        return warehouse.violations(), warehouse.log
+def play(seed):
+    model = Warehouse(seed)
+    with closing(model.shop):
+        return model, model.run()
 
 
-@pytest.mark.parametrize("seed", [*range(5), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 60))])
-def test_the_records_follow_the_goods(seed):
-    found, log = violations(seed)
-    assert not found, "\n".join([*found, *log])
+def is_found(invariant):
+    return any(text.startswith(invariant) for seed in range(300) for text in play(seed)[1])
+
+
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 80))])
+def test_the_records_follow_the_goods_and_the_money(seed):
+    model, violations = play(seed)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.slow
+def test_every_action_takes_effect():
+    effects = sum((play(seed)[0].effects for seed in range(20)), Counter())
+    assert [name for name in ACTIONS if not effects[name]] == []
 
 
 @pytest.mark.slow
@@ -47,38 +53,17 @@ def test_the_records_follow_the_goods(seed):
             lambda shipment: shipment.tracker or objects.Tracker(status="unknown"),
             "outcome",
         ),
+        (allocation, "request_check", lambda *_: (), "missing"),
+        (allocation, "_outdate_label", lambda *_: (), "K41"),
+        (edits, "end_plans", lambda *_: (), "twice"),
+        (CountHistory, "_packed_units", lambda *_: 0, "stock"),
+        (stock_count, "movements", lambda _event: {}, "stock"),
+        (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
     ],
 )
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):
     monkeypatch.setattr(owner, name, bug)
-    assert any(text.startswith(expected) for seed in range(200) for text in violations(seed)[0])
-
-
-@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 30))])
-@pytest.mark.parametrize("bundles", [False, True])
-def test_the_records_follow_the_goods_of_edited_orders(seed, bundles):
-    found, log = violations(seed, EditingWarehouse, bundles=bundles)
-    assert not found, "\n".join([*found, *log])
-
-
-@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 30))])
-def test_the_records_follow_the_goods_of_bundles(seed):
-    found, log = violations(seed, bundles=True)
-    assert not found, "\n".join([*found, *log])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("owner", "name", "bug", "expected"),
-    [
-        (allocation, "request_check", lambda *_: (), "missing"),
-        (allocation, "_outdate_label", lambda *_: (), "K41"),
-        (edits, "end_plans", lambda *_: (), "twice"),
-    ],
-)
-def test_the_model_finds_a_seeded_bug_in_edits(monkeypatch, owner, name, bug, expected):
-    monkeypatch.setattr(owner, name, bug)
-    assert any(text.startswith(expected) for seed in range(200) for text in violations(seed, EditingWarehouse)[0])
+    assert is_found(expected)
 
 
 @pytest.mark.slow
@@ -92,25 +77,4 @@ def test_the_model_finds_a_seeded_bug_in_edits(monkeypatch, owner, name, bug, ex
 def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug):
     monkeypatch.setattr(owner, name, bug)
     monkeypatch.setattr(mark_shipped, "require_whole", lambda *_: None)  # it would refuse the report of such a parcel
-    assert any(text.startswith("partial") for seed in range(200) for text in violations(seed, bundles=True)[0])
-
-
-@pytest.mark.parametrize("seed", [*range(3), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 25))])
-@pytest.mark.parametrize("kind", [SuppliedWarehouse, CountingWarehouse])
-def test_the_units_on_hand_in_transit_and_shipped_add_up(seed, kind):
-    found, log = violations(seed, kind)
-    assert not found, "\n".join([*found, *log])
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("owner", "name", "bug", "expected"),
-    [
-        (CountHistory, "_packed_units", lambda *_: 0, "stock"),
-        (stock_count, "movements", lambda _event: {}, "stock"),
-        (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
-    ],
-)
-def test_the_model_finds_a_seeded_bug_in_counts_and_transfers(monkeypatch, owner, name, bug, expected):
-    monkeypatch.setattr(owner, name, bug)
-    assert any(text.startswith(expected) for seed in range(200) for text in violations(seed, CountingWarehouse)[0])
+    assert is_found("partial")
