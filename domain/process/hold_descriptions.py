@@ -65,7 +65,7 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: PLR0911 - one case per reason
+def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - one case per reason
     """Return the next step for an active hold."""
     holds, value = view.order.holds, value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name

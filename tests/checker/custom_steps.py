@@ -90,7 +90,7 @@ class _Order:
             return self.model.parcels[parcel] not in self.model.active_parcels()
         return self.model.cancelled == self.model.ordered
 
-    def points_passed_by(self, event: Event) -> tuple[tuple[str, ...], int]:
+    def points_passed_by(self, event: Event) -> tuple[tuple[str, ...], int]:  # noqa: PLR0911 - one case per event
         """Return the points whose steps must be finished, and the parcel that passes them, or 0 for all parcels."""
         data = event.data
         match event.type:

@@ -49,7 +49,7 @@ def _run(seed):
     with closing(model.shop):
         try:
             violations = model.run()
-        except Exception as error:
+        except Exception as error:  # noqa: BLE001 - the other seeds must still run
             violations = [f"exception: {error!r}", traceback.format_exc()]
     return violations, model.effects, model.log
 
