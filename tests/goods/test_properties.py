@@ -11,7 +11,7 @@ from orderwright.commands import CancelIncomingStock
 from orderwright.domain import stock_count
 from orderwright.domain.order import Order
 from orderwright.domain.process import mark_shipped, scheduling, warehouse_selection
-from orderwright.domain.process.steps import allocation, departures, edits, stock_losses
+from orderwright.domain.process.steps import allocation, departures, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import ACTIONS, Warehouse
 
@@ -55,7 +55,7 @@ def test_every_action_takes_effect():
         ),
         (allocation, "request_check", lambda *_: (), "missing"),
         (allocation, "_outdate_label", lambda *_: (), "K41"),
-        (edits, "end_plans", lambda *_: (), "twice"),
+        (allocation, "end_plans", lambda *_: (), "twice"),
         (CountHistory, "_packed_units", lambda *_: 0, "stock"),
         (stock_count, "movements", lambda _event: {}, "stock"),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
