@@ -57,11 +57,7 @@ def _supplies(book: StockBook, sku: str, warehouses: Collection[str], order_ids:
     supplies = {}
     for warehouse in warehouses:
         stock = book[stock_stream(warehouse, sku)]
-        arrivals = [
-            Arrival(item.expected_on, delivery, item.outstanding)
-            for delivery, item in stock.incoming.items()
-            if item.expected_on
-        ]
+        arrivals = [Arrival(item.expected_on, item.outstanding) for item in stock.incoming.values() if item.expected_on]
         supplies[warehouse] = Supply(
             unallocated=stock.unallocated(), queued=queued[warehouse], arrivals=arrivals, places=places[warehouse]
         )

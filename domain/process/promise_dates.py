@@ -35,7 +35,6 @@ class Arrival(NamedTuple):
     """The outstanding units of a delivery that has a date."""
 
     day: date
-    delivery: str
     units: int
 
 

@@ -4,8 +4,10 @@ from contextlib import closing
 from datetime import timedelta
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.domain.process.warehouse_selection import Warehouse
 from tests.promises.shop import PromiseShop
 
 COMPLETE = {"shipping_policy": "ship-complete"}
@@ -107,6 +109,20 @@ def test_an_order_does_not_block_stock_that_it_cannot_use(shop):
     shop.buy("later", cup=1)
     shop.fill("south", cup=1)
     assert shop.served("pickup", "held", "later") == ["later"]
+
+
+def test_an_order_reserves_nothing_at_a_warehouse_that_the_rule_leaves_out(shop):
+    def rule(order, warehouses):
+        return [item for item in warehouses if item.id == "north" or order.placed.country == "DE"]
+
+    shop.policy = replace(shop.policy, warehouse_rule=rule)
+    shop.close()
+    shop.workers.clear()
+    shop.worker(lease=timedelta(days=9999), warehouses=(Warehouse(id="north"), Warehouse(id="south")))
+    shop.buy("restricted", cup=1)
+    shop.buy("later", cup=1, country="DE")
+    shop.fill("south", cup=1)
+    assert shop.served("restricted", "later") == ["later"]
 
 
 def test_a_ship_complete_order_reserves_nothing_that_a_dropshipper_supplies(shop):

@@ -284,9 +284,7 @@ def _wait_for_stock(view: OrderView, changes: Changes, context: Context) -> Step
     return StepResult(changes=changes + on_order(view, command))
 
 
-def create_parcel(
-    view: OrderView, assignment: orders.Assignment, setup: WarehouseSetup, context: Context, **_: bool
-) -> Changes:
+def create_parcel(view: OrderView, assignment: orders.Assignment, setup: WarehouseSetup, context: Context) -> Changes:
     """Create a fulfillment and allocate its stock, regardless of the backorder queue."""
     number = fulfillment_number(assignment.fulfillment_id)
     changes = on_fulfillment(view, number, setup.create(view.order_id, assignment, context.now))

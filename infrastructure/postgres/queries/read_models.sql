@@ -108,7 +108,7 @@ WHERE t.claimed > 0
 SELECT l.sku, l.warehouse, l.on_hand - l.allocated,
     (SELECT json_build_array(coalesce(sum(b.claimed - b.local), 0), coalesce(sum(b.local), 0)) FROM stock_queue_blocks_v1 b
      WHERE b.sku = l.sku AND b.warehouse = l.warehouse),
-    (SELECT json_agg(json_build_array(d.expected_on, d.delivery, d.outstanding)) FROM stock_deliveries_v1 d
+    (SELECT json_agg(json_build_array(d.expected_on, d.outstanding)) FROM stock_deliveries_v1 d
      WHERE d.sku = l.sku AND d.warehouse = l.warehouse AND d.expected_on IS NOT NULL),
     (SELECT json_object_agg(q.order_id, json_build_array(
         ahead.flexible, ahead.local, CASE WHEN q.warehouse = l.warehouse THEN q.backordered ELSE 0 END))

@@ -1,7 +1,7 @@
 """Test transfers, incoming deliveries and backorder queues in the stock read model."""
 
 from contextlib import closing
-from datetime import date
+from datetime import date, timedelta
 from importlib.resources import files
 
 import psycopg
@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from tests.application.projections.histories import START, store_events
-from tests.domain.examples import an_order
+from tests.domain.examples import NOON, an_order
 from tests.infrastructure.postgres.projections.helpers import catch_up, execute
 
 NORTH, SOUTH, DAY = "stock-north+mug", "stock-south+mug", date(2026, 2, 1)
@@ -89,3 +89,19 @@ def test_the_migrations_derive_the_new_columns_and_the_queues_from_existing_even
     assert supply.queued == (605, 0)
     places = {order_id: (place.ahead.flexible, place.own) for order_id, place in supply.places.items()}
     assert places == {"o1": (0, 1), "held": (1, 0), "q200": (401, 2), "again": (601, 4)}
+
+
+def test_the_units_ahead_of_an_order_are_those_of_the_older_orders_at_every_warehouse(database):
+    def joins(number):
+        home = "south" if number % 2 else "north"
+        since, only_at = NOON + timedelta(seconds=number), (home,) if number % 4 == 1 else ()
+        return f"stock-{home}+cup", stocks.StockBackordered(
+            order_id=f"q{number}", quantity=1, since=since, only_at=only_at
+        )
+
+    store_events(database, [joins(number) for number in (*range(1, 600), 0)])  # the oldest order joins last
+    catch_up(database, models=["stock_levels"])
+    with closing(Database(database, size=1)) as pool:
+        supplies = ReadModelQueries(pool).supplies(["cup"], ["q0", "q400"])["cup"]
+    assert supplies["north"].places == {"q0": ((0, 0), 1), "q400": ((200, 0), 1)}
+    assert supplies["south"].places == {"q0": ((0, 0), 0), "q400": ((100, 100), 0)}
