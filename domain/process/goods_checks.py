@@ -199,12 +199,16 @@ def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> 
 
 
 def _claims(view: OrderView, check: Check) -> list[Action]:
-    """Return the ways to compensate for added units that a shipped parcel may have lacked."""
+    """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
+    claimed = view.returns.claimed(check.parcel)
+    units = subtract_units(check.request.units, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
+    if not units:
+        return []
     reship = Action(
         ActionName.RESHIP_PARCEL,
         view.order_id,
         parcel=check.parcel,
-        units=check.request.units,
+        units=units,
         reason="lost",
         when=Condition.PARCEL_LACKED_UNITS,
         then_dismiss=True,

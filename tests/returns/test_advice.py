@@ -10,6 +10,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.actions import Condition
 from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.values import by_line
 from tests.clerk import Clerk, Facts
 from tests.returns.shop import ReturnsShop
 
@@ -58,3 +59,20 @@ def test_a_refund_with_an_unknown_outcome_is_not_paid_in_another_way():
         shop.do(c.RefundOrder("o1", amount=300))
         [item] = order_items(shop.view("o1"))
     assert [action.name for action in item.actions] == ["review_failed_refunds"]
+
+
+def test_added_units_that_were_reshipped_are_not_offered_again(stocked):
+    stocked.submit()
+    stocked.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=2, amount=600)], paid_by="Cash"))
+    stocked.do(c.ShipParcel("o1", parcel=1))
+
+    def offered():
+        [item] = order_items(stocked.view("o1"))
+        return [by_line(action.units) for action in item.actions if action.when is Condition.PARCEL_LACKED_UNITS]
+
+    reship = c.ResolveParcel("o1", problem="lost", resolution="replace", lines={3: 1})
+    assert offered() == [{3: 2}, {3: 2}]
+    stocked.do(reship)
+    assert offered() == [{3: 1}, {3: 1}]
+    stocked.do(reship)
+    assert offered() == []
