@@ -49,7 +49,7 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     units = units_in(parcel.reportable_units(), with_current_lines(view, number, units))
     left_out = _additions_left_out(view, number, units)
     units = add_units(units, left_out)
-    in_bundles = subtract_units(units, loose_components(bundles, parcel.removed))  # an edit may have kept their rest
+    in_bundles = subtract_units(units, common_units(loose_components(bundles, units), _removed_alone(view, number)))
     require_whole(bundles, in_bundles, ". If a part was left out, reship or refund that part afterward")
     changes: Changes = ()
     if parcel.has_left():
@@ -100,6 +100,13 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     """Return whether a report names another tracking number or carrier than the recorded ones."""
     shown = parcel.as_shipped()
     return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
+
+
+def _removed_alone(view: OrderView, number: int) -> tuple[Units, ...]:
+    """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
+    parcel, bundles = view.fulfillments[number], require_placed(view).bundles
+    added = [item for check in parcel.checks if check.cause == "addition" for item in check.units]
+    return common_units(parcel.removed, loose_components(bundles, parcel.removed) + rest_of_bundles(bundles, added))
 
 
 def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:

@@ -18,7 +18,7 @@ from orderwright.domain.process.steps import allocation, edit_goods
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
-from tests.bundles.shop import CUP, SET, SHIPPING, BundleShop, submission
+from tests.bundles.shop import CUP, SET, SHIPPING, BundleShop, sets, submission
 from tests.edits.test_edits import TOKEN, edit, finish, pick_list
 from tests.goods.warehouse import POLL_INTERVAL, Carrier
 from tests.returns.shop import WAREHOUSES
@@ -220,6 +220,24 @@ def test_a_bundle_that_leaves_after_it_was_swapped_for_a_component_can_be_report
     shop.do(c.ShipParcel("o1", parcel=1, lines={1: 1}))
     assert (pick_list(shop), shop.stock("pot").on_hand, shop.stock("cup").on_hand) == ({}, 1, 0)
     assert (shop.amounts("captures"), len(shop.items())) == ([3000 + SHIPPING], 1)
+
+
+def test_a_whole_bundle_can_be_reported_after_another_one_was_swapped_for_a_component(shop):
+    shop.fill(pot=2, cup=4)
+    shop.order(sets(2))
+    edit(shop, swap=[c.Swap(line=1, sku="pot", quantity=1, amount=3000)])
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 1, 4: 1}))
+    assert (shop.items(), shop.amounts("captures")) == (["check-1-1"], [8000 + SHIPPING])
+
+
+def test_a_unit_that_leaves_after_it_became_part_of_a_removed_bundle_can_be_reported(shop):
+    shop.fill(pot=2, cup=2)
+    shop.order({"sku": "pot", "quantity": 2, "amount": 6000})
+    edit(shop, swap=[c.Swap(line=1, sku="set", quantity=1)])
+    edit(shop, remove={2: 1})
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 2}))
+    assert (shop.stock("pot").on_hand, shop.stock("cup").on_hand) == (0, 2)
+    assert ("unbilled-1" in shop.items(), shop.amounts("captures")) == (True, [3000 + SHIPPING])
 
 
 @pytest.mark.parametrize("others", [(), (CUP,)])
