@@ -231,6 +231,8 @@ class StockLoss:
         self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
     ) -> AppendRequest:
         streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
+        if len(streams) > 1:  # the order reserves the rest of its bundles where it waits
+            streams = sorted(at_all_warehouses(streams, self._warehouses))
         versions, (_, sku) = {stream: book.version(stream) for stream in streams}, warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
         changes: Changes = ()

@@ -67,6 +67,7 @@ class Edit(Struct, frozen=True, kw_only=True):
     status: Literal["pending", "applied", "refused"] = "pending"
     refusal: EditRefused | None = None
     increase: int = 0
+    applied_at: datetime | None = None
 
 
 class Order(Struct, frozen=True, kw_only=True):
@@ -283,8 +284,9 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
     has_parcels = bool(event.lines and order.plans)
     if event.lines and event.backorders and not order.holds:
         order = replace(order, reserves_stock=True)
+    increase = event.total.amount - placed.total.amount
     return replace(
-        _end_edit(_end_plans(order, event), status="applied", increase=event.total.amount - placed.total.amount),
+        _end_edit(_end_plans(order, event), status="applied", increase=increase, applied_at=event.at),
         placed=replace(
             placed,
             lines=placed.lines + event.lines,

@@ -105,8 +105,10 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
 def _removed_alone(view: OrderView, number: int) -> tuple[Units, ...]:
     """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
     parcel, bundles = view.fulfillments[number], require_placed(view).bundles
-    added = [item for check in parcel.checks if check.cause == "addition" for item in check.units]
-    return common_units(parcel.removed, loose_components(bundles, parcel.removed) + rest_of_bundles(bundles, added))
+    added = {item.line for check in parcel.checks if check.cause == "addition" for item in check.units}
+    completed = {line for bundle in bundles if not added.isdisjoint(bundle.numbers()) for line in bundle.numbers()}
+    loose = loose_components(bundles, parcel.removed)
+    return common_units(parcel.removed, [*loose, *(item for item in parcel.removed if item.line in completed)])
 
 
 def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:

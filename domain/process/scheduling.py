@@ -13,7 +13,7 @@ from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process import edits
 from orderwright.domain.process.capture_amounts import has_credit, parcel_value
-from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks
+from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks, is_stalled
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.fraud_alerts import delays_capture
 from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
@@ -371,7 +371,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif not order.to_plan():
         return
     elif blocks(view, "authorize" if payment.authorized is None else "allocate"):
-        yield from _backorder_pause_jobs(view)
+        yield from _backorder_pause_jobs(view) if is_stalled(view, "allocate") else ()
     elif payment.authorized is None:
         if payment.open is None:
             yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))

@@ -42,17 +42,22 @@ class Backorders:
         ]
         return "; ".join([f"free: {_describe(self.free)}", *orders])
 
-    def observe(self, shop):
-        """Read the state after a command, once no job is due, and return the violations. No timer has run since."""
-        before = self.orders
+    def observe(self, shop, *, is_one_change):
+        """Read the state after a command, once no job is due, and return the violations. No timer has run since.
+
+        After several changes at once, the two states do not show who was waiting when an order got its units.
+        """
+        previous = self.orders
         self.free = +Counter(
             {(name, sku): shop.stock(sku, name).unallocated() for name, sku in product(WAREHOUSES, SKUS)}
         )
         self.orders = {order_id: _demand(view) for order_id, view in shop.views().items()}
         for order_id, view in shop.views().items():
-            for sku in () if self.orders[order_id].is_stopped else by_sku(view.order.placed.lines):
+            is_queued = any(order_id in queue for queue in self.queues.values()) or view.order.plans
+            for sku in by_sku(view.order.placed.lines) if is_queued or not self.orders[order_id].is_stopped else ():
                 if order_id not in self.queues[sku]:
                     self.queues[sku].append(order_id)
+        before = previous if is_one_change else self.orders
         waiting = [order_id for order_id, order in self.orders.items() if order.lacks and not order.is_stopped]
         return [text for order_id in waiting for text in self._violations(order_id, before)]
 

@@ -46,7 +46,8 @@ def of_requested_edit(view, edit):
 
 def of_price_change(before, after):
     """A new price must keep the parcels, and raise no question about them."""
-    if _waiting_parcels(before) != _waiting_parcels(after):
+    was_waiting = blocks(before, "allocate")  # the edit repeats the custom step, which may now finish
+    if not was_waiting and _waiting_parcels(before) != _waiting_parcels(after):
         yield f"edit: {after.order_id} had {_waiting_parcels(before)}, and now has {_waiting_parcels(after)}"
     if len(_goods_items(after)) > len(_goods_items(before)):
         yield f"edit: a new price of {after.order_id} led to {[item.problem for item in _goods_items(after)]}"
@@ -194,7 +195,12 @@ def _outcomes(model, view):
     delivered = {box.tracking for box in model.boxes if box.delivered}
     for number, parcel in view.fulfillments.items():
         is_tracked = parcel.handed_over and parcel.followed and parcel.created.warehouse
-        if parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered)):
+        is_claimed = parcel.units and by_line(parcel.units) <= view.returns.claimed(
+            number
+        )  # the box lacked all that was planned
+        if not is_claimed and (
+            parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered))
+        ):
             yield f"outcome: parcel {number} of {view.order_id} is recorded as {parcel.undelivered or parcel.delivered}"
     row = fold_order(sorted(model.shop.store.read_orders([view.order_id]), key=lambda recorded: recorded.position))
     shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)

@@ -99,3 +99,13 @@ def test_the_hold_of_a_shipped_order_does_not_advise_a_cancellation(shop):
     shop.do(c.HoldOrder("o1"))
     shop.do(c.ShipParcel("o1"))
     assert ActionName.CANCEL_ORDER not in names(shop, "hold-1")
+
+
+def test_a_box_can_hold_a_part_of_an_added_bundle_that_was_removed_again(shop):
+    shop.fill(pot=2)
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="set", quantity=2)]))
+    shop.do(c.EditOrder("o1", remove={3: 1}))
+    [bundle] = shop.view("o1").order.placed.bundles
+    shop.do(c.ShipParcel("o1", parcel=1, lines={2: 1, bundle.first: 1, bundle.first + 1: 3}))
+    assert "unbilled-1" in shop.items()

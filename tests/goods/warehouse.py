@@ -24,7 +24,7 @@ from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process.returns.eligibility import returnable_units, units_of
+from orderwright.domain.process.returns.eligibility import returnable_units, shipped_units, units_of
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Units, by_line
 from tests.goods import invariants
@@ -130,6 +130,7 @@ class Warehouse:
         self.count_sheets = []
         self.last_counted = {}
         self.is_worker_paused = False
+        self.was_disturbed = False
         self.backorders = Backorders()
         self.effects = Counter[str]()
         self.log = [f"staff {'scan' if self.scans_boxes else 'do not scan'} boxes; steps: {', '.join(self.shop.steps)}"]
@@ -227,6 +228,7 @@ class Warehouse:
             for view in [self.shop.view(purchase.order_id)]
             for number in ordered(view, units_of(view, returnable_units(view)))
             if number in purchase.lines and purchase.goods({number: 1})
+            if self._sent_lines(view)[number] >= ordered(view, units_of(view, shipped_units(view)))[number]
             if purchase.goods({number: 1}) <= self.with_customer(purchase) - self._announced_returns(view)
         ]
         if not candidates:
@@ -542,9 +544,11 @@ class Warehouse:
             if box := self.box_of(order_id, number):
                 box.units = event.apply_to(box.units)
         if self.is_worker_paused:
+            self.was_disturbed = True
             return
         before = str(self.backorders)
-        violations = self.backorders.observe(self.shop)
+        violations = self.backorders.observe(self.shop, is_one_change=not self.was_disturbed)
+        self.was_disturbed = False
         if (after := str(self.backorders)) != before:
             self.log.append(f"    {after}")
         self.require(violations)
@@ -692,6 +696,10 @@ class Warehouse:
         placed = view.order.placed
         lines = {line.number: Line(line.sku, line.quantity, 0) for line in ordered_lines(placed.lines, placed.bundles)}
         self.purchases[view.order_id] = Purchase(view.order_id, placed.policy, lines, paid=view.paid_order_id())
+
+    def _sent_lines(self, view):
+        boxes = [box for box in self.boxes if box.left and box.order_id == view.order_id]
+        return ordered(view, (units for box in boxes for units in box.units))
 
     def _announced_returns(self, view):
         awaited = [item for item in view.returns.by_number.values() if item.status in {"requested", "approved"}]

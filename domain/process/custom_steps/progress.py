@@ -12,6 +12,7 @@ from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, subtract_units
 
 _ORDINALS_PER_RUN = 1_000
+_WAITING = {"waiting", "refused", "timed_out"}
 
 
 class Task(NamedTuple):
@@ -96,7 +97,18 @@ def is_undoing(view: OrderView, task: Task) -> bool:
 
 def awaits_signal(view: OrderView) -> bool:
     """Return whether a step waits for a person or another system, and so needs no job."""
-    return any(task.run.status in {"waiting", "refused", "timed_out"} for task in tasks(view))
+    return any(task.run.status in _WAITING for task in tasks(view))
+
+
+def is_stalled(view: OrderView, point: Point) -> bool:
+    """Return whether a step up to this point waits or is a dead letter, as opposed to being about to finish."""
+    points = POINTS[: POINTS.index(point) + 1]
+    return any(
+        (task.run.status in _WAITING and not withdrawal_cause(view, task))
+        or any((step, task.parcel, task.ordinal) in view.process.failed for step in (Step.CUSTOM, Step.UNDO))
+        for task in tasks(view)
+        if task.step.before in points
+    )
 
 
 def withdrawal_cause(view: OrderView, task: Task) -> WithdrawalCause | None:

@@ -202,7 +202,8 @@ def _tracked(warehouses: Sequence[Warehouse], context: Context) -> list[str]:
 def _place(view: OrderView, sku: str, context: Context) -> datetime | None:
     """Return the order's place in the SKU's queue, or None if it must join at the end.
 
-    The place is the time of the first allocation, also after the order has lost units, unless edits added the SKU.
+    The place is the time of the first allocation, or of a later edit that first added the SKU. The order keeps it when
+    it loses units.
     """
     order = view.order
     if order.first_planned_at is None:
@@ -210,8 +211,11 @@ def _place(view: OrderView, sku: str, context: Context) -> datetime | None:
     for stream in (stock_stream(item.warehouse, sku) for item in order.backorders if item.units.sku == sku):
         if stream in context.stock and (since := context.stock[stream].claim_of(view.order_id).since):
             return since
-    is_original = any(line.sku == sku and not line.edit for line in require_placed(view).lines)
-    return order.first_planned_at if is_original else None
+    edit = min((line.edit for line in require_placed(view).lines if line.sku == sku), default=None)
+    if edit == 0:
+        return order.first_planned_at
+    added_at = order.edits[edit - 1].applied_at if edit and edit <= len(order.edits) else None  # a preview has none
+    return max(order.first_planned_at, added_at) if added_at else None
 
 
 def _route(
@@ -365,6 +369,42 @@ def resume_backorders(view: OrderView, context: Context) -> Changes:
         claim = replace(context.stock[stream].claim_of(view.order_id), reserved=quantity - missing)
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
     return _update_queues(view, claims, context)
+
+
+def shorten_parcel(
+    view: OrderView, reduce: orders.ReduceAssignment, warehouse: str, intact: Sequence[Units], context: Context
+) -> Changes:
+    """Take lost units from a parcel's plan. The order reserves `intact`, the rest of their bundles, in the same step.
+
+    A later order could otherwise take those units before this order's job has run.
+    """
+    order = view.order
+    if not intact or order.holds or order.cancelling or blocks(view, "allocate"):
+        return on_order(view, reduce)
+    homes = {item.units.sku: item.warehouse for item in order.backorders}
+    queued = {item.units.line for item in order.backorders}
+    positions = [
+        orders.Backorder(warehouse=homes.get(units.sku, warehouse), units=replace(units, quantity=0))
+        for units in reduce.units
+        if units.line not in queued
+    ]
+    enqueue = orders.PlanFulfillment(
+        assignments=(), backorders=(*order.backorders, *positions), missing=(), at=context.now
+    )
+    changes = on_order(view, enqueue, reduce)
+    short = after(view, changes)
+    needed, claims = by_sku(short.order.to_plan()), []
+    for sku in sorted(by_sku(intact)):
+        stream = stock_stream(homes.get(sku, warehouse), sku)
+        if stream not in context.stock:
+            continue  # a command that frees units runs again with the stock of all warehouses
+        reserved = needed[sku] - _by_stream(order.backorders)[stream]
+        claim = replace(context.stock[stream].claim_of(view.order_id), since=_place(short, sku, context))
+        backorder = stocks.Backorder(
+            order_id=view.order_id, quantity=needed[sku], claim=replace(claim, reserved=reserved)
+        )
+        claims.append((stream, backorder))
+    return changes + on_stocks(context, claims)
 
 
 def _claims(

@@ -1,0 +1,53 @@
+"""An older order keeps its place in the backorder queue when it loses units or repeats a custom step."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import StepResult
+from orderwright import commands as c
+from orderwright.domain.order import ShippingPolicy
+from tests.bundles.shop import CUP, SET, BundleShop
+from tests.custom_steps.shop import StepShop
+
+POT = {"sku": "pot", "quantity": 1, "amount": 3000}
+
+
+@pytest.fixture
+def shop():
+    with closing(BundleShop()) as shop:
+        yield shop
+        assert shop.violations() == []
+
+
+@pytest.mark.parametrize(
+    "loss", [c.AdjustStock("south", "cup", -2, reason="broken"), c.ReportShortPick("o1", parcel=1, lines={3: 2})]
+)
+def test_the_rest_of_a_bundle_does_not_go_to_a_newer_order(shop, loss):
+    shop.fill("south", cup=2, pot=1)
+    shop.order(SET)
+    shop.order(POT, order_id="o2")
+    shop.do(loss)
+    assert shop.parcels("o2") == []
+    shop.fill("south", cup=2)
+    assert (shop.backorders("o1"), shop.backorders("o2")) == ({}, {1: 1})
+
+
+def test_an_added_sku_that_is_written_off_keeps_the_place_of_its_edit(shop):
+    shop.fill(cup=1, pot=1)
+    shop.order(CUP)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=0)]))
+    shop.order(POT, order_id="o2")
+    shop.do(c.AdjustStock("north", "pot", -1, reason="broken"))
+    shop.fill(pot=1)
+    assert (shop.backorders("o1"), shop.backorders("o2")) == ({}, {1: 1})
+
+
+def test_a_custom_step_that_an_edit_repeats_does_not_free_the_reserved_units():
+    with closing(StepShop()) as shop:
+        shop.add_step(result=StepResult.done())
+        shop.receive("cup", 3)
+        shop.submit(policy=ShippingPolicy.COMPLETE)
+        shop.submit("o2")
+        shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="pot", amount=100)]))
+        assert shop.view("o2").fulfillments == {}
