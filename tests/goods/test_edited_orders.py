@@ -107,5 +107,5 @@ def test_a_box_can_hold_a_part_of_an_added_bundle_that_was_removed_again(shop):
     shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="set", quantity=2)]))
     shop.do(c.EditOrder("o1", remove={3: 1}))
     [bundle] = shop.view("o1").order.placed.bundles
-    shop.do(c.ShipParcel("o1", parcel=1, lines={2: 1, bundle.first: 1, bundle.first + 1: 3}))
+    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 1, 2: 1, bundle.first: 1, bundle.first + 1: 3}))
     assert "unbilled-1" in shop.items()
