@@ -134,7 +134,11 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Refund(Struct, frozen=True, kw_only=True):
-    """An approved refund, with `shares` by fulfillment ID. For the other fields, see `RefundPromised`."""
+    """An approved refund, with `shares` by fulfillment ID. For most other fields, see `RefundPromised`.
+
+    When an operator settled it, external refunds in its place had paid `paid_externally` and had failed to pay
+    `failed_externally`, in minor units.
+    """
 
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
@@ -143,6 +147,8 @@ class Refund(Struct, frozen=True, kw_only=True):
     approved_at: datetime | None = None
     precedes_captures: bool = False
     request_digest: str = ""
+    paid_externally: int = 0
+    failed_externally: int = 0
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -501,8 +507,8 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             return _update_share(replace(payment, open=None), event, state="refused", code=code)
         case RefundBounced(code=code):
             return _update_share(payment, event, state="bounced", code=code)
-        case RefundSettled(how=how):
-            return _update_share(payment, event, state=how)
+        case RefundSettled():
+            return _apply_refund_settled(payment, event)
         case Disputed(reference=reference, amount=amount):
             earlier = payment.disputes.get(reference)
             opened = Dispute(amount=amount)
@@ -661,6 +667,22 @@ def _apply_refund_started(payment: Payment, event: RefundStarted) -> Payment:
         started_at=event.at,
     )
     return _update_share(replace(payment, open=operation), event, tries=share.tries + 1)
+
+
+def _apply_refund_settled(payment: Payment, event: RefundSettled) -> Payment:
+    """Settle a share, and remember the external refunds that staff had issued in its place by then."""
+    settled = _update_share(payment, event, state=event.how)
+    if event.how == "withdrawn":
+        return settled
+    number, currency = event.number, event.amount.currency
+    failed_before = payment.replaced_refunds(currency, failed=True)[number]
+    failed_after = settled.replaced_refunds(currency, failed=True)[number]
+    refund = replace(
+        settled.refunds[number],
+        paid_externally=settled.replaced_refunds(currency)[number],
+        failed_externally=settled.refunds[number].failed_externally + failed_before - failed_after,
+    )
+    return replace(settled, refunds={**settled.refunds, number: refund})
 
 
 def _update_share(

@@ -74,11 +74,7 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
     if reason is not HoldReason.RECOVERY and (shipped := unrecorded_parcels(view)):
-        action = (
-            f"Parcel {shipped[0]} has shipped after the backup, so cancelling the whole order would refund it. Cancel "
-            "only the goods that must not ship, then release this hold."
-        )
-        return action, (release,)
+        return _lost_shipment_advice(view, shipped[0], release)
     if name == STATUS_HOLD and view.process.shop.last_read:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
@@ -151,6 +147,15 @@ def _report(view: OrderView, number: int, when: Condition | None = None) -> Acti
     parcel = view.fulfillments[number]
     lacks_label = parcel.needs_label() and not parcel.tracking
     return Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, needs_tracking=lacks_label, when=when)
+
+
+def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advice:
+    """Return the advice for any other hold of an order whose shipped parcel is not recorded yet."""
+    warning = f"Parcel {number} has shipped after the backup, so cancelling the whole order would refund it."
+    if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined:
+        action = "Get a working payment method for the other goods, or cancel only those and release this hold."
+        return f"{warning} {action}", (Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id),)
+    return f"{warning} Cancel only the goods that must not ship, then release this hold.", (release,)
 
 
 def _recovery_advice(view: OrderView, release: Action) -> Advice:

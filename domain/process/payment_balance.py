@@ -95,7 +95,12 @@ def failed_external_refunds(view: OrderView) -> int:
     currency = value_paid(view).currency
     total = sum(amount.amount for amount in failed if amount.currency == currency)
     total -= payment.replaced_refunds(currency, failed=True).total()
-    return min(total, payment.most_refundable(currency) + payment.prepaid_remainder() - balance(view).overpaid)
+    total -= sum(refund.failed_externally for refund in payment.refunds.values())
+    # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
+    replaced = payment.replaced_refunds(currency)
+    unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
+    kept = payment.most_refundable(currency) + payment.prepaid_remainder() + unpaid_again
+    return min(total, kept - balance(view).overpaid)
 
 
 def _prepaid_total(payment: Payment) -> int:

@@ -141,6 +141,7 @@ class Scenario:
                 if listed == "listed":
                     refund = self.account.set_status(subject["id"], "refunded")
                     self.oracle.resolutions[refund["id"]] = subject["id"]
+                    self._record_returned_payment(refund)
                     subject = refund
                 self._record_loss(subject)
 
@@ -191,8 +192,7 @@ class Scenario:
         for charge in self._select("charge", lambda it: it["amount_captured"] > it["amount_refunded"]):
             fields = {"charge": charge["id"]} | ({"amount": amount} if amount else {})
             self._record_loss(refund := self.account.post("refunds", fields))
-            if not self.view.payment.accepted and self.oracle.captures().total() != self.oracle.total:
-                self.oracle.returned += refund["amount"]
+            self._record_returned_payment(refund)
 
     # The operator
 
@@ -506,6 +506,10 @@ class Scenario:
         )
         known = self.view.order.placed is None
         self.oracle.losses.append(Loss(subject["id"], subject["amount"], self.store.now(), set(events), known))
+
+    def _record_returned_payment(self, refund):
+        if not self.view.payment.accepted and self.oracle.captures().total() != self.oracle.total:
+            self.oracle.returned += refund["amount"]
 
     def _checkout(self, options, amount=None, error=600):
         """Create an unconfirmed payment or a stored card, and return its token."""

@@ -205,6 +205,14 @@ def test_a_dispute_that_is_won_and_then_lost_on_appeal_is_a_shortfall(poll):
     assert [item.key for item in order_problems.order_items(scenario.view)] == ["shortfall-4999"]
 
 
+@pytest.mark.parametrize("clerk", ["", "clerk"], ids=["settled after both failures", "settled in between"])
+@pytest.mark.parametrize("amount", [500, 4999])
+def test_a_clerk_pays_once_if_a_refund_and_its_replacement_at_stripe_both_fail(clerk, amount):
+    replaced = f"refund {amount}; settle_refund failed; poll; stripe_refund {amount}; poll"
+    scenario = run(f"manual clerk: submit; ship; {replaced}; {clerk}; settle_refund failed")
+    assert scenario.oracle.repaid.total() == amount
+
+
 def test_an_appeal_is_listed_although_its_dispute_was_dismissed():
     scenario = run("manual: submit; ship; dispute; clerk; decide won; poll; appeal; poll", finish=False)
     assert [item.key for item in order_problems.order_items(scenario.view)] == ["dispute-1-appeal-1"]

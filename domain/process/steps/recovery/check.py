@@ -89,7 +89,8 @@ def record_lost_calls(
     if is_suspect:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         if unverifiable := list(_unverifiable(draft.view, response, context)):
-            if not draft.doubts and _was_ready_to_ship(draft.view, context):
+            is_repeated_check = HoldReason.RECOVERY in view.order.holds
+            if (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, context):
                 plan_for_a_report(draft)
             draft.doubts += unverifiable
     unconfirmed = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
@@ -172,7 +173,8 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     if outstanding_value(view).amount and not (payment.taken or defers_capture):
         return False
     needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
-    return needs_no_label or response.manual_labels or any(parcel.tracking for parcel in parcels)
+    may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
+    return needs_no_label or response.manual_labels or may_have_label
 
 
 def _unsent_refunds(view: OrderView) -> Iterator[LocalJobKey]:
