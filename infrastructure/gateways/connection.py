@@ -30,7 +30,6 @@ from orderwright.infrastructure.sockets.socket_deadline import Deadline
 
 MAX_HEADER_BYTES = 131_072
 MAX_BODY_BYTES = 1_048_576
-BODY_TOO_LARGE = f"response body exceeds {MAX_BODY_BYTES} bytes"
 _CHUNK_BYTES = 65_536
 _NEXT_ADDRESS_AFTER_S = 2.0  # allows for one retransmitted SYN
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
@@ -46,6 +45,15 @@ class InvalidResponse(Exception):
 
 class NoResponse(InvalidResponse):
     """Raised when the connection closes before the first byte of a response arrives."""
+
+
+class BodyTooLarge(InvalidResponse):
+    """Raised when a response body exceeds `MAX_BODY_BYTES`."""
+
+
+def is_body_too_large(error: BaseException) -> bool:
+    """Return whether `BodyTooLarge` caused the error, so that a request for less data may succeed."""
+    return isinstance(error, BodyTooLarge) or (error.__cause__ is not None and is_body_too_large(error.__cause__))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -274,6 +282,8 @@ class _ResponseReader:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self.keep_alive = False
+            if isinstance(error.__context__, BodyTooLarge):  # the parser wraps the errors of its callbacks
+                raise error.__context__ from None
             if not self.complete:
                 raise InvalidResponse(f"invalid HTTP response: {quote(str(error.__context__ or error))}") from error
 
@@ -299,7 +309,7 @@ class _ResponseReader:
     def on_body(self, body: bytes) -> None:
         self._body += body
         if len(self._body) > MAX_BODY_BYTES:
-            raise InvalidResponse(BODY_TOO_LARGE)
+            raise BodyTooLarge(f"response body exceeds {MAX_BODY_BYTES} bytes")
 
     def on_message_complete(self) -> None:
         """Finish the response, skipping interim responses such as 103 Early Hints (RFC 9110, 15.2)."""

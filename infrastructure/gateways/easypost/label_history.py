@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 from orderwright.application.ports.shipping_labels import CarrierShipments
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import ListedCall
-from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
+from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.gateways.easypost.client import Client
 from orderwright.infrastructure.gateways.easypost.objects import ShipmentList
 from orderwright.infrastructure.gateways.easypost.shipment_body import REFERENCE_KEY_LENGTH
@@ -106,6 +106,6 @@ class ShipmentLinker:
             try:
                 return self._client.get(f"/shipments?{urlencode({**query, 'page_size': size})}", ShipmentList)
             except Transient as error:
-                if size == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+                if size == 1 or not is_body_too_large(error):
                     raise
                 self._page_size = size // 2

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside_text
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
-from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
+from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key as to_stripe_key  # noqa: PLC0414
 from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
@@ -108,7 +108,7 @@ class Client:
                 try:
                     return self.find(path, expected, {**params, "limit": limit})
                 except Transient as error:
-                    if limit == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+                    if limit == 1 or not is_body_too_large(error):
                         raise
                     limit //= 2
 

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from orderwright.application.imports.shopify_graphql import ORDER_GID
 from orderwright.domain.errors import OutcomeUnknown, Transient
-from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
+from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.shops.shopify.client import MAX_COST, PAGE_INFO, Client, Page, next_cursor, parse
 
 Json = dict[str, Any]
@@ -95,7 +95,7 @@ def _first_pages(client: Client, ids: Sequence[str]) -> list[Json | None]:
     try:
         orders = client.call(_ORDERS, list[Json | None], {"ids": gids}, len(ids))
     except OutcomeUnknown as error:
-        if len(ids) == 1 or not error.reason.endswith(BODY_TOO_LARGE):
+        if len(ids) == 1 or not is_body_too_large(error):
             raise
         half = len(ids) // 2
         return _first_pages(client, ids[:half]) + _first_pages(client, ids[half:])

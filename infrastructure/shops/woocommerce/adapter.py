@@ -11,7 +11,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
 from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, Transient
-from orderwright.infrastructure.gateways.connection import BODY_TOO_LARGE
+from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.changes import changed_orders, orders_with_status
@@ -109,7 +109,7 @@ class WooCommerceApi:
             query = {"include": ",".join(ids), "status": status, "include_meta": META_KEYS, "_fields": FIELDS}
             return self._client.page("/orders", 0, **query).items if ids else []
         except OutcomeUnknown as error:
-            if BODY_TOO_LARGE not in error.reason:
+            if not is_body_too_large(error):
                 raise
         half = len(ids) // 2
         return self._list(ids[:half], status) + self._list(ids[half:], status) if half else []
@@ -122,7 +122,7 @@ class WooCommerceApi:
                 raise
             return None
         except OutcomeUnknown as error:
-            if BODY_TOO_LARGE not in error.reason or fields == SUMMARY_FIELDS:
+            if not is_body_too_large(error) or fields == SUMMARY_FIELDS:
                 raise
             return self._get(order, SUMMARY_FIELDS)
 
