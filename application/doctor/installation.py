@@ -53,8 +53,8 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         fix = remedy if service.error else ""
         yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
         if service.warning:
-            problem, _, advice = service.warning.partition(": ")
-            yield Finding(check=f"{service.name} permissions", state="warn", why=problem, fix=advice)
+            advice = "give the API key access to these resources in the provider's dashboard"
+            yield Finding(check=f"{service.name} permissions", state="warn", why=service.warning, fix=advice)
 
 
 def simulated_services(services: SimulatedServices) -> Finding:

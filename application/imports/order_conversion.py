@@ -98,7 +98,10 @@ class ShopOrder:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportOptions:
-    """The user's choices for a conversion. `zone` applies to local times. `stores` are the warehouse IDs."""
+    """The user's choices for a conversion. `zone` applies to local times. `stores` are the warehouse IDs.
+
+    `is_file` is false for a connected shop, whose errors must not recommend the options of a file import.
+    """
 
     id_prefix: str = ""
     sku_from_name: bool = False
@@ -106,6 +109,7 @@ class ImportOptions:
     include_fulfilled: bool = False
     zone: tzinfo = UTC
     stores: tuple[str, ...] = ()
+    is_file: bool = True
 
 
 @dataclass(slots=True, kw_only=True)
@@ -249,16 +253,16 @@ def _line(line: ExportedLine, index: int, options: ImportOptions, warnings: list
 
 def _sku(line: ExportedLine, field: str, options: ImportOptions, warnings: list[str]) -> str:
     if not line.sku and not (line.name and (options.sku_from_name or line.digital)):
-        advice = "add SKUs in the shop, or pass --sku-from-name to use product names as SKUs"
-        raise CommandRefused(f"is missing; {advice}" if line.name else "is missing", field=field)
+        option = ", or pass --sku-from-name to use product names as SKUs" if options.is_file else ""
+        raise CommandRefused(f"is missing; add SKUs in the shop{option}" if line.name else "is missing", field=field)
     if "\ufffd" in (line.sku or line.name) and not line.digital:
         raise CommandRefused(f"{_DAMAGED}, so it would name another product; correct it", field=field)
     if len(line.sku) <= MAX_ID_LENGTH or len(normalize("NFC", line.sku[:1000])) <= MAX_ID_LENGTH:
         return line.sku or _sku_from_name(line.name)
     if not options.sku_from_name:
+        option = ", or pass --sku-from-name to shorten it like a long product name" if options.is_file else ""
         raise CommandRefused(
-            f"has {len(line.sku)} characters, but the limit is {MAX_ID_LENGTH}; shorten it in the shop, or pass "
-            "--sku-from-name to shorten it like a long product name",
+            f"has {len(line.sku)} characters, but the limit is {MAX_ID_LENGTH}; shorten it in the shop{option}",
             field=field,
         )
     warnings.append(f"a long SKU was shortened to {(sku := _sku_from_name(line.sku))}")

@@ -1,18 +1,20 @@
 """Convert an order that was read from a shop, and describe a failure without quoting personal data."""
 
+from dataclasses import replace
+
 from orderwright.application.imports.order_conversion import ImportOptions, SkipReason, convert
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
 from orderwright.domain.errors import CommandRefused
 
-_FILE_ADVICE = (", or pass --", "; submit the original", "; use the original export")
 _PERSONAL = ("ship_to", "bill_to", "email", "phone", "note", "billing", "shipping.", "shipping_address")
 
 
 def to_submission(order: OrderSnapshot, options: ImportOptions) -> OrderSubmission:
     """Convert the order whatever its status. Raises `Refusal`."""
-    converted = convert(order.exported, options, set() if order.collected else {SkipReason.UNPAID})
+    reasons = set() if order.collected else {SkipReason.UNPAID}
+    converted = convert(order.exported, replace(options, is_file=False), reasons)
     return parse_order(encode_order(converted.order or {}))
 
 
@@ -26,12 +28,7 @@ def describe_refusal(refusal: CommandRefused) -> str:
 
 
 def _reason(error: FieldError) -> str:
-    if error.field.startswith(_PERSONAL):
-        return "is missing" if error.reason.startswith("is missing") else "is invalid"
-    reason = error.reason
-    for advice in _FILE_ADVICE:
-        reason = reason.partition(advice)[0]
-    return reason
+    return "is missing or invalid" if error.field.startswith(_PERSONAL) else error.reason
 
 
 def unreadable_amounts(order: OrderSnapshot) -> str:

@@ -98,7 +98,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `mode`: returns "test", "live" or "" if the provider has no modes. It raises if the provider is unusable.
     - `check`: runs after `mode` in a health check, and returns or raises any further problem.
-    - `warning`: runs after `check`, and returns missing permissions that leave the provider usable, as `problem: fix`.
+    - `warning`: runs after `check`, and returns missing permissions that leave the provider usable.
     - `max_concurrency`: the ceiling for adaptive concurrency. Set it only if the adapter uses `ConnectionPool`.
     - `call_limit`: replaces the worker's general limits, for a provider that replies slowly.
     - `keeps_label_keys`: whether a label purchase can be repeated safely at any age, because its key never expires.

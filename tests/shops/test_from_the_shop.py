@@ -176,7 +176,7 @@ def test_an_invalid_order_blocks_no_other_and_comes_in_once_corrected(connect):
     assert shop.shipped(good)
     assert "lines[0].sku is missing" in shop.problems(no_sku)[0]
     assert shop.problems(no_street) == [
-        f"Order {no_street} of the shop main cannot be imported: ship_to.street is missing"
+        f"Order {no_street} of the shop main cannot be imported: ship_to.street is missing or invalid"
     ]
 
     shop.pipeline.receive_stock("JUG", 1)

@@ -132,7 +132,8 @@ class StripeGateway:
     def check_permissions(self) -> None:
         """Try each kind of read. Raise `Misconfigured`, naming the resources that a restricted key cannot read."""
         if problem := self._denied_reads(_REQUIRED_READS):
-            raise Misconfigured(problem)
+            advice = "open the API keys page of the Stripe Dashboard and give the key access to these resources"
+            raise Misconfigured(f"{problem}: {advice}")
 
     def permission_warning(self) -> str:
         """Describe the reads that a restricted key lacks although orders continue without them, if any."""
@@ -148,8 +149,7 @@ class StripeGateway:
                 self._client.find(path, Page[Resource], {"limit": 1})
             except KeyRefused:
                 denied.append(name)
-        advice = "open the API keys page of the Stripe Dashboard and give the key access to these resources"
-        return f"the Stripe key cannot read {', '.join(denied)}: {advice}" if denied else ""
+        return f"the Stripe key cannot read {', '.join(denied)}" if denied else ""
 
     def _find_authorization(self, request: AuthorizePayment) -> Authorization | None:
         """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""

@@ -27,8 +27,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         try:
             problem = check(client, settings)
         except (Transient, Poison) as error:
-            why, _, fix = str(error).partition("; ")
-            problem = why, fix or "check url, and that the shop is running"
+            problem = str(error), "if the error names no remedy, check url, and that the shop is running"
         if not problem:
             yield Finding(check=name, state="ok", why=success)
             continue

@@ -13,6 +13,7 @@ from orderwright.application.files.secret_files import FileText
 from orderwright.application.imports.order_conversion import ImportOptions, convert
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import ParcelReport
+from orderwright.application.shops.conversion import to_submission
 from orderwright.domain.errors import (
     Misconfigured,
     OutcomeUnknown,
@@ -306,6 +307,13 @@ def test_a_damaged_response_raises_only_the_documented_errors(fake, connect, dam
         for order in api.read([order_id]).values():
             assert order.id == order_id
             convert(order.exported, ImportOptions())
+
+
+def test_an_error_of_a_connected_shop_recommends_no_option_of_a_file_import(fake, connect):
+    api, order_id = connect(), fake.checkout({"CUP": 1})
+    fake.orders[order_id].lines["CUP"].sku = "C" * 70
+    with pytest.raises(Refusal, match="shorten it in the shop$"):
+        to_submission(read(api, order_id), ImportOptions())
 
 
 def test_orders_that_together_exceed_the_response_limit_are_read_in_parts(fake, connect):
