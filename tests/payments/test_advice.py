@@ -1,16 +1,24 @@
 """The advice on a failed refund or another debt never pays a customer who gets the money from a dispute."""
 
+from contextlib import closing
+
 import pytest
 
+from orderwright.application.commands.payments import SyncPayment
 from orderwright.domain.process.order_problems import order_items
-from tests.payments.scenario import run
+from tests.payments.scenario import Scenario, run
+from tests.payments.storage import ORDER
 
 OVERTAKEN = "manual: submit; ship; refund {refund}; dispute {dispute}; settle_refund failed; poll"
 
 
 def advice(history):
     """Return the amount and the names of the actions of each item, by key."""
-    items = order_items(run(history, finish=False).view)
+    return advice_of(run(history, finish=False))
+
+
+def advice_of(scenario):
+    items = order_items(scenario.view)
     return {item.key: (item.amount.amount, [action.name for action in item.actions]) for item in items}
 
 
@@ -69,3 +77,21 @@ def test_a_failed_refund_at_stripe_waits_for_an_open_dispute():
 )
 def test_a_clerk_pays_nothing_that_a_dispute_returns(history):
     assert run(history).oracle.repaid.total() == 0
+
+
+def test_nothing_is_owed_if_a_lost_dispute_has_overtaken_the_refund():
+    [item] = order_items(run(OVERTAKEN.format(refund=4499, dispute=4499) + "; decide lost; poll").view)
+    assert item.problem.startswith(
+        "Nothing is owed to the customer: refund 1 failed (charge_for_pending_refund_disputed)"
+    )
+
+
+def test_a_failed_refund_waits_for_a_pending_sync():
+    scenario = Scenario({"manual"}, lambda _line: None)
+    with closing(scenario.shop):
+        for action in ("submit", "ship", "refund 500", "settle_refund failed", "poll"):
+            scenario.step(action)
+        scenario.shop.handler.execute(SyncPayment(ORDER), actor="ada")
+        assert advice_of(scenario) == {"refund-1": (500, ["show_order"])}
+        scenario.step("wait 2")
+        assert advice_of(scenario) == {"refund-1": (500, ["settle", "review_failed_refunds"])}

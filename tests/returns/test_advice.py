@@ -6,9 +6,12 @@ from random import Random
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
+from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.actions import Condition
+from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.values import by_line
 from tests.clerk import Clerk, Facts
@@ -47,6 +50,15 @@ def test_an_earlier_refund_is_deducted_from_that_of_a_return(delivered):
     delivered.do(c.ReceiveReturn("o1", number=1, restock=True))
     assert Clerk(delivered).work_through("o1") == []
     assert delivered.amounts("refunds") == [300, 2700]
+
+
+def test_a_lost_parcel_that_the_shop_may_have_refunded_is_compensated_only_if_that_refund_is_unrelated(stocked):
+    stocked.submit(settled=(SettledElsewhere(by="Shopify", amount=4499),), payment_token="", shop_order_id="1")
+    stocked.ship(outcome="lost")
+    stocked.do(FlagShopChange("o1", change=ShopChange.PARTIALLY_REFUNDED))
+    [item] = Clerk(stocked).work_through("o1", kinds={"undelivered"})
+    assert item.actions[0].name == "show_order"
+    assert Clerk(stocked, UnrelatedRefund()).work_through("o1", kinds={"undelivered"}) == []
 
 
 def test_a_refund_with_an_unknown_outcome_is_not_paid_in_another_way():

@@ -66,8 +66,9 @@ def set_status(store: ObjectStore, refund: StripeObject, status: str) -> StripeO
         raise invalid_request(f"A refund cannot change from {refund['status']} to {status}.", param="status")
     refund.update(status=status, pending_reason=None)
     if status == "failed":
-        refund["failure_reason"] = "expired_or_canceled_card"
         charge = store.get("charge", refund["charge"])
+        reason = "charge_for_pending_refund_disputed" if charge["disputed"] else "expired_or_canceled_card"
+        refund["failure_reason"] = reason
         charge.update(amount_refunded=charge["amount_refunded"] - refund["amount"], refunded=False)
     store.emit_event("refund.failed" if status == "failed" else "refund.updated", refund)
     return refund

@@ -151,3 +151,16 @@ def test_the_incoming_list_has_pages_and_escapes_ids(shop, database, staff, monk
         (True, False),
         (False, True),
     ]
+
+
+def test_the_button_of_a_doubtful_transfer_opens_the_count_that_clears_its_item(database, staff):
+    transfer = {**CUPS, "delivery": "T1"}
+    staff.follow(staff.submit("/stock", "/stock/transfer", **transfer, quantity="5", destination="south"))
+    staff.follow(staff.submit("/stock", "/stock/receive", **{**transfer, "warehouse": "south"}, quantity="7"))
+    catch_up(database)
+    page, problem = staff.page("/attention"), "The stock of cup at north may be too high after transfer T1"
+    assert problem in page.text
+    [button] = [link for link in page.links if link.startswith("/stock/count")]
+    assert "Stock counted" in staff.follow(staff.submit(button, "/stock/count", quantity="43"))
+    catch_up(database)
+    assert problem not in staff.page("/attention").text
