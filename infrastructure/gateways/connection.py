@@ -282,8 +282,8 @@ class _ResponseReader:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self.keep_alive = False
-            if isinstance(error.__context__, BodyTooLarge):  # the parser wraps the errors of its callbacks
-                raise error.__context__ from None
+            if len(self._body) > MAX_BODY_BYTES:  # the parser wraps the errors of its callbacks
+                raise BodyTooLarge(f"response body exceeds {MAX_BODY_BYTES} bytes") from error
             if not self.complete:
                 raise InvalidResponse(f"invalid HTTP response: {quote(str(error.__context__ or error))}") from error
 
@@ -309,7 +309,7 @@ class _ResponseReader:
     def on_body(self, body: bytes) -> None:
         self._body += body
         if len(self._body) > MAX_BODY_BYTES:
-            raise BodyTooLarge(f"response body exceeds {MAX_BODY_BYTES} bytes")
+            raise BodyTooLarge
 
     def on_message_complete(self) -> None:
         """Finish the response, skipping interim responses such as 103 Early Hints (RFC 9110, 15.2)."""
