@@ -137,7 +137,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     """An approved refund, with `shares` by fulfillment ID. For most other fields, see `RefundPromised`.
 
     When an operator settled it, external refunds in its place had paid `paid_externally` and had failed to pay
-    `failed_externally`, in minor units.
+    `failed_externally`, in minor units. `paid_by_disputes` is the part of `paid_externally` that lost disputes paid.
     """
 
     shares: Mapping[str, Share]
@@ -149,6 +149,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     request_digest: str = ""
     paid_externally: int = 0
     failed_externally: int = 0
+    paid_by_disputes: int = 0
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -333,6 +334,10 @@ class Payment(Struct, frozen=True, kw_only=True):
                 replaced[number] += part
                 left -= part
         return replaced
+
+    def replaced_by_disputes(self, currency: str) -> Counter[int]:
+        """Return the part of `replaced_refunds` that lost disputes paid."""
+        return self.replaced_refunds(currency) - replace(self, disputes={}).replaced_refunds(currency)
 
     def _replaced_by_payment(self) -> Counter[str]:
         totals = Counter[str]()
@@ -680,6 +685,7 @@ def _apply_refund_settled(payment: Payment, event: RefundSettled) -> Payment:
     refund = replace(
         settled.refunds[number],
         paid_externally=settled.replaced_refunds(currency)[number],
+        paid_by_disputes=settled.replaced_by_disputes(currency)[number],
         failed_externally=settled.refunds[number].failed_externally + failed_before - failed_after,
     )
     return replace(settled, refunds={**settled.refunds, number: refund})
