@@ -106,7 +106,7 @@ class Clerk:
         conditional = [action for action in item.actions if action.when and self.facts.is_true(action)]
         actions = conditional or [action for action in item.actions if not action.when]
         if item.actions[0].name is not ActionName.DISMISS:  # a dismissal would hide advice that does not work
-            actions = [action for action in actions if action.name is not ActionName.DISMISS]
+            actions = [action for action in actions if action.name is not ActionName.DISMISS or action.when]
         if not actions or actions[0].name is ActionName.SHOW_ORDER:
             return None
         actions = [action for action in actions if not (action.name in MAY_FAIL and action in tried)]

@@ -11,6 +11,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
 from orderwright.domain.process.actions import Action, ActionName, Condition
 from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.surplus import unbilled_surplus
 from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
@@ -131,6 +132,18 @@ def is_relevant(view: OrderView, check: Check) -> bool:
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
 
 
+def unbilled_key(view: OrderView, number: int) -> str:
+    """Return the key of the item for a parcel's unpaid goods. It changes when staff report more of them."""
+    parcel = view.fulfillments[number]
+    first_sent = add_units((), parcel.sent_report.units) if parcel.sent_report else ()
+    return f"unbilled-{number}" + ("" if parcel.sent == first_sent else f"-{by_line(parcel.sent).total()}")
+
+
+def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
+    """Return all units that were added to the parcel when it may already have been packed."""
+    return _total(parcel.checks, "addition")
+
+
 def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: PLR0911 - one case per cause
     """Return the problem, the next step in words, and its actions."""
     number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
@@ -159,6 +172,8 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
         case "addition" if parcel.has_left():
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
+            if _awaits_charge(view, check):
+                return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
             return (
                 problem,
                 _SHIPPED_ADDITION_ACTION,
@@ -198,10 +213,18 @@ def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> 
     return [replace(action, sku=sku, quantity=quantity) for sku, quantity in quantities.items()]
 
 
+def _awaits_charge(view: OrderView, check: Check) -> bool:
+    """Return whether another item asks what to do about the units. Only charged units can be claimed."""
+    is_unpaid = common_units(check.request.units, unbilled_surplus(view).get(check.parcel, ()))
+    return bool(is_unpaid) and unbilled_key(view, check.parcel) not in view.process.dismissed
+
+
 def _claims(view: OrderView, check: Check) -> list[Action]:
     """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
     claimed = view.returns.claimed(check.parcel)
-    units = subtract_units(check.request.units, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
+    parcel = view.fulfillments[check.parcel]
+    charged = common_units(check.request.units, parcel.units) if parcel.handed_over else ()
+    units = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
     if not units:
         return []
     reship = Action(
@@ -254,9 +277,10 @@ _ADDITION_ACTION = (
     "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
-    "The units are recorded as shipped and are charged. If the parcel lacked them, reship or refund them as lost, and "
+    "The units are recorded as shipped. If the parcel lacked them, reship or refund as lost those that are charged, and "
     "correct the stock. Then dismiss this item."
 )
+_UNPAID_ADDITION_ACTION = "The units are unpaid. First resolve the parcel's unpaid goods, then return to this item."
 _DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
 _UNDEDUCTED_ACTION = (
     "If the recorded stock still includes these units, write them off. Then dismiss this item. The stock report shows "

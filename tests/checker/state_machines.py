@@ -362,9 +362,17 @@ def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
     if category in _TABLES:
         events = _merge_captures(events)
         table = _PARCEL_TABLES[parcel_kind(events[0])] if category == "fulfillment" else _TABLES[category]
-        yield from _illegal_transitions(table, events)
+        yield from _illegal_transitions(table, _without_free_captures(events))
         yield from _unpaired_results(events)
     yield from _RULES[category](events)
+
+
+def _without_free_captures(events: Sequence[Event]) -> Sequence[Event]:
+    """Omit the captures of zero after a void. They record that accepted goods cost nothing, and call no gateway."""
+    void = next((event.version for event in events if event.type == "Voided"), None)
+    later = [event for event in events if void is not None and event.version > void]
+    free = {e.version for e in later if e.type in {"CaptureStarted", "Captured"} and not e.data["amount"]["amount"]}
+    return [event for event in events if event.version not in free]
 
 
 def _merge_captures(events: Sequence[Event]) -> Sequence[Event]:

@@ -20,19 +20,18 @@ class Desk(Facts):
         self.clerk = Clerk(self, self, model.random, model.log.append)
 
     def follow_an_item(self):
-        """Follow a stock check of a transfer, or any item of any order. Return whether there was one."""
+        """Follow a stock check of a transfer, or any item of any order. Return False if all items advise waiting."""
         if checks := sorted(self.model.shop.stock_checks()):
             self.model.log.append(f"item: count {checks[0]}")
             self.model.recount(*checks[0])
             assert checks[0] not in self.model.shop.stock_checks(), f"advice: a count does not clear {checks[0]}"
             return True
         items = [(order_id, item) for order_id in self.model.purchases for item in self.clerk.items(order_id).values()]
-        if not items:
-            return False
-        order_id, item = self.model.random.choice(items)
-        self.model.log.append(f"item {item.key} of {order_id}: {item.problem}")
-        assert self.clerk.follow(order_id, item), f"advice: the clerk can do nothing about {item}"
-        return True
+        for order_id, item in self.model.random.sample(items, len(items)):
+            self.model.log.append(f"item {item.key} of {order_id}: {item.problem}")
+            if self.clerk.follow(order_id, item):
+                return True
+        return False
 
     def do(self, command):
         model = self.model
@@ -56,7 +55,8 @@ class Desk(Facts):
                 return bool(box) and (box.left or box.at_dock)
             case Condition.PARCEL_LACKED_UNITS:
                 lines = [(units.line, units.quantity) for units in action.units]
-                return bool(self._lacking(action.order_id, action.parcel, lines))
+                lacking = self._lacking(action.order_id, action.parcel, lines)
+                return lacking == by_line(action.units) if action.name is ActionName.DISMISS else bool(lacking)
             case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:
                 return self.model.stock_error((action.warehouse, action.sku)) >= action.quantity
             case Condition.STOCK_IS_WRONG:

@@ -101,11 +101,23 @@ def test_the_hold_of_a_shipped_order_does_not_advise_a_cancellation(shop):
     assert ActionName.CANCEL_ORDER not in names(shop, "hold-1")
 
 
-def test_a_box_can_hold_a_part_of_an_added_bundle_that_was_removed_again(shop):
-    shop.fill(pot=2)
+def leave_after_an_addition_and_a_cancellation(shop):
     shop.submit()
-    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="set", quantity=2)]))
-    shop.do(c.EditOrder("o1", remove={3: 1}))
-    [bundle] = shop.view("o1").order.placed.bundles
-    shop.do(c.ShipParcel("o1", parcel=1, lines={1: 1, 2: 1, bundle.first: 1, bundle.first + 1: 3}))
-    assert "unbilled-1" in shop.items()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="jug")]))
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+
+
+def test_added_units_of_a_cancelled_parcel_can_be_claimed_only_once_they_are_charged(shop):
+    leave_after_an_addition_and_a_cancellation(shop)
+    assert claims(shop) == []
+    shop.do(c.CollectPayment("o1"))
+    assert claims(shop) == [{"jug": 1}]
+
+
+def test_a_cancelled_parcel_that_leaves_may_still_contain_a_unit_that_was_removed_earlier(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", remove={1: 1}))
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert names(shop, "check-1-1")[0] is ActionName.REPORT_SHIPPED

@@ -242,12 +242,13 @@ class Warehouse:
             (view, number, item)
             for view in self.shop.views().values()
             for number, item in view.returns.by_number.items()
-            if item.status is ReturnStatus.APPROVED
+            if item.status is ReturnStatus.APPROVED and self._returning(view, item)
         ]
         if not candidates:
             return False
         view, number, item = self.random.choice(candidates)
-        goods = by_sku(units_of(view, item.outstanding()))
+        lines = self._returning(view, item)
+        goods = by_sku(units_of(view, lines))
         warehouse = self.random.choice(WAREHOUSES)
         restock = self.random.random() < 0.8
         resolution = self.random.choice([None, "refund", "replace"])
@@ -257,7 +258,7 @@ class Warehouse:
         if restock:
             self._put(warehouse, goods)
         receipt = c.ReceiveReturn(
-            view.order_id, number=number, restock=restock, warehouse=warehouse, resolution=resolution
+            view.order_id, number=number, lines=dict(lines), restock=restock, warehouse=warehouse, resolution=resolution
         )
         return self.do(receipt, may_fail=False)
 
@@ -700,6 +701,15 @@ class Warehouse:
     def _sent_lines(self, view):
         boxes = [box for box in self.boxes if box.left and box.order_id == view.order_id]
         return ordered(view, (units for box in boxes for units in box.units))
+
+    def _returning(self, view, item):
+        """Return the units that the customer can send for a return. An unpaid box may have lacked recorded units."""
+        if not item.is_unbilled():
+            return item.outstanding()
+        sent = by_line(units for box in self.boxes if box.left and box.order_id == view.order_id for units in box.units)
+        charged = shipped_units(view) & sent
+        back = [other.received() for other in view.returns.by_number.values() if other.is_unbilled()]
+        return item.outstanding() & (sent - charged - sum(back, Counter()))
 
     def _announced_returns(self, view):
         awaited = [item for item in view.returns.by_number.values() if item.status in {"requested", "approved"}]

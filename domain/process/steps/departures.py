@@ -73,7 +73,10 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     if not parcel.checks or not (changes or units):
         return changes
     shipped = after(view, changes)
-    in_doubt = subtract_units(questioned_units(view, number, "shortage", "removal"), unplanned)
+    questioned = questioned_units(view, number, "shortage", "removal")
+    in_doubt = subtract_units(questioned, unplanned)
+    if parcel.stood_down:  # its last units may be other units of a questioned line
+        in_doubt = common_units(questioned, subtract_units(parcel.removed, unplanned))
     in_doubt += questioned_units(shipped, number, "addition")
     return changes + _answer_checks(view, shipped, number, by, context, in_doubt=() if units else in_doubt)
 
