@@ -175,14 +175,16 @@ class EditOrder(OrderCommand):
     def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
         """Return the recipes as ordered of the lines that keep their SKU. That of an ordinary line is empty."""
         placed = require_placed(view)
-        lines, recipes = placed.lines_by_number(), {bundle.line.number: bundle.components for bundle in placed.bundles}
+        lines = placed.lines_by_number()
+        recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
         swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
         return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
 
     def _request(self, view: OrderView, context: CommandContext, stocked: Container[str] = ()) -> EditRequested:
         swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
-        remove, recipes = dict(self.remove or ()), {**context.recipes, **self._kept_recipes(view)}
+        remove = dict(self.remove or ())
+        recipes = {**context.recipes, **self._kept_recipes(view)}
         units, lines = editing.changed_lines(view.order, view.handed_over(), remove, swaps, add, stocked)
         lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0)
         payer = self._encrypted_payer(view, context)
@@ -264,18 +266,20 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
             f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
             "receive the stock first, or choose other goods"
         )
-    if edit.lines and (step := progress.unrepeatable_step(view)):
+    edited = edits.as_edited(view, edit, edit.at)
+    if edit.lines and (step := progress.unrepeatable_step(edited)):
         raise CommandRefused(
             f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
-            "separate order for the new goods"
+            "separate order for what the edit adds"
         )
 
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
     """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
     same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "notify"))
-    lines = [[structs.replace(line, digital=False) for line in edit.ordered_lines()] for edit in (first, second)]
-    return same_fields and lines[0] == lines[1]
+    first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
+    second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
+    return same_fields and first_lines == second_lines
 
 
 def _money(view: OrderView, amount: int) -> Money | None:

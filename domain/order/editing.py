@@ -170,11 +170,14 @@ def pair_by_sku(
     origin: Mapping[int, int], old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
 ) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Return the `old` and the `new` units that have the same SKU, in pairs. Lines with one origin are paired first."""
-    unpaired_old, unpaired_new = by_line(old), by_line(new)
+    unpaired_old = by_line(old)
+    unpaired_new = by_line(new)
     candidates = [(first, second) for first in old for second in new if first.sku == second.sku]
     related = [(first, second) for first, second in candidates if origin[first.line] == origin[second.line]]
-    before, after = [], []
-    for first, second in related + candidates if across_origins else related:
+    before: list[Units] = []
+    after: list[Units] = []
+    pairs = related + candidates if across_origins else related
+    for first, second in pairs:
         if quantity := min(unpaired_old[first.line], unpaired_new[second.line]):
             before.append(replace(first, quantity=quantity))
             after.append(replace(second, quantity=quantity))

@@ -46,7 +46,9 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     """Return what to do with the pending edit, or why to refuse it. Its parcels must have stopped."""
     edit = view.order.editing
     assert edit is not None  # noqa: S101 - the caller checks it
-    if not editing.is_possible(view.order, edit, view.handed_over()) or (edit.lines and unrepeatable_step(view)):
+    if not editing.is_possible(view.order, edit, view.handed_over()):
+        return "too_late"
+    if edit.lines and unrepeatable_step(as_edited(view, edit, edit.at)):
         return "too_late"
     due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
     if not due:

@@ -67,7 +67,8 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
 
 def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> Sequence[Units]:
     """Translate the lines of a report that an edit has replaced by the same SKU, as on an older packing slip."""
-    parcel, origins = view.fulfillments[number], editing.origins(require_placed(view))
+    parcel = view.fulfillments[number]
+    origins = editing.origins(require_placed(view))
     contents = () if parcel.stood_down else parcel.units
     for known, across_origins in ((contents, False), (parcel.reportable_units(), True)):
         replaced = common_units(view.order.edited_out, subtract_units(units, known))
@@ -104,7 +105,8 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
 
 def _removed_alone(view: OrderView, number: int) -> tuple[Units, ...]:
     """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
-    parcel, bundles = view.fulfillments[number], require_placed(view).bundles
+    parcel = view.fulfillments[number]
+    bundles = require_placed(view).bundles
     added = {item.line for check in parcel.checks if check.cause == "addition" for item in check.units}
     completed = {line for bundle in bundles if not added.isdisjoint(bundle.numbers()) for line in bundle.numbers()}
     loose = loose_components(bundles, parcel.removed)

@@ -1,5 +1,6 @@
 """Custom step invariants (K43, K44): an order waits for its steps, and a cancellation undoes them."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from tests.checker.custom_step_model import StepModel, StepRun
@@ -73,6 +74,7 @@ class _Order:
     def __init__(self, order_id: str) -> None:
         self.model, self.steps = OrderModel(order_id), StepModel()
         self.addresses = 0
+        self.submitted_total: Row = {}
         self.split_off: list[Row] = []
         self.departed: set[int] = set()
 
@@ -81,6 +83,8 @@ class _Order:
         self.steps.apply(event)
         if event.category == "order":
             self.split_off = event.data["units"] if event.type == "AssignmentReduced" else []
+        if event.type == "OrderPlaced":
+            self.submitted_total = event.data["total"]
         self.addresses += event.type == "ShippingAddressChanged"
         if event.type in _DEPARTURES and (parcel := self.model.parcel_of(event)).kind != "digital":
             self.departed.add(parcel.number)
@@ -127,14 +131,27 @@ class _Order:
         return parcel.fulfillment_id not in self.model.captured and parcel.settled is None
 
     def _is_outdated(self, step: Row, run: StepRun, parcel: int) -> bool:
-        """Return whether the run was for another destination or fewer goods, and can still be repeated."""
+        """Return whether the run was for another destination, fewer goods or a lower total, and can still be repeated."""
         model, started = self.model, run.started or {}
         has_left = parcel in self.departed if parcel else bool(self.departed and step.get("has_undo"))
         if has_left or not model.ordered - model.cancelled - model.shipped():
             return False
         units = by_line(model.parcels[parcel].units) if parcel else model.ordered - model.cancelled
+        received = by_line(started.get("units", []))
+        costs_more = model.placed["total"]["amount"] > started.get("total", self.submitted_total)["amount"]
         return bool(
             started["country"] != model.placed["country"]
             or (step.get("personal_data") and started["address"] != self.addresses)
-            or units - by_line(started.get("units", []))
+            or self._goods(units) - self._goods(received)
+            or (step["before"] == "authorize" and costs_more and units - received)
         )
+
+    def _goods(self, units: Counter[int]) -> Counter[tuple[int, str]]:
+        """Count the units by the submitted line that they stand for, and by SKU."""
+        placed = self.model.placed
+        bundles = {bundle["line"]["number"]: bundle["line"] for bundle in placed.get("bundles", [])}
+        goods = Counter[tuple[int, str]]()
+        for line in placed["lines"]:
+            ordered = bundles.get(line.get("bundle"), line)
+            goods[ordered.get("replaces") or ordered["number"], line["sku"]] += units[line["number"]]
+        return goods

@@ -267,6 +267,21 @@ def test_a_download_that_is_swapped_for_stocked_goods_ships(shop, sku):
     assert (added.digital, shop.parcels()[0][1].total()) == (False, 2 if sku == "lamp" else 4)
 
 
+@pytest.mark.parametrize("remedy", [None, "expect before the swap", "remove and add after the swap"])
+def test_a_download_that_is_swapped_for_an_unrecorded_sku_ships_only_as_the_manual_describes(shop, remedy):
+    shop.fill(cup=1)
+    shop.intake.accept([submission(EBOOK, CUP)])
+    shop.do(c.HoldOrder("o1"))
+    if remedy == "expect before the swap":
+        shop.do(c.ExpectStock("north", "book", 1, delivery="PO-1", date=shop.store.now().date()))
+    [added] = edit(shop, swap=[c.Swap(line=1, sku="book")]).effect.added
+    if remedy == "remove and add after the swap":
+        [added] = edit(shop, remove={3: 1}, add=[c.NewLine(sku="book", quantity=1, amount=500)]).effect.added
+    shop.fill(book=1)
+    shop.do(c.ReleaseOrder("o1"))
+    assert (added.digital, shop.stock("book").allocated) == ((False, 1) if remedy else (True, 0))
+
+
 def test_an_order_without_physical_goods_gets_none_by_a_swap(shop):
     shop.fill(lamp=1)
     shop.intake.accept([submission(EBOOK)])

@@ -49,5 +49,6 @@ def test_a_custom_step_that_an_edit_repeats_does_not_free_the_reserved_units():
         shop.receive("cup", 3)
         shop.submit(policy=ShippingPolicy.COMPLETE)
         shop.submit("o2")
-        shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="pot", amount=100)]))
+        shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="vase")]))
+        assert len(shop.calls) == 4
         assert shop.view("o2").fulfillments == {}

@@ -1,0 +1,85 @@
+"""A new price keeps custom steps and a prepared pickup. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import CommandRefused, StepResult
+from orderwright import commands as c
+from orderwright.domain.process.custom_steps import progress
+from tests.custom_steps.shop import StepShop
+from tests.edits.test_edits import TOTAL, edit, finish, pick_list
+
+
+@pytest.fixture
+def shop():
+    with closing(StepShop()) as shop:
+        for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1}.items():
+            shop.receive(sku, quantity)
+        yield shop
+        assert (shop.violations(), shop.dead_letters()) == ([], [])
+
+
+def new_price(amount, line=2):
+    return {"swap": [c.Swap(line=line, sku="pot", amount=amount)], "paid_by": "Cash" if amount > 3000 else None}
+
+
+@pytest.mark.parametrize("before", ["authorize", "allocate", "dispatch"])
+@pytest.mark.parametrize("amount", [2500, 3500])
+@pytest.mark.parametrize("is_done", [True, False])
+def test_a_new_price_repeats_only_a_step_that_decides_about_the_total(shop, before, amount, is_done):
+    shop.add_step("erp", before, result=StepResult.done() if is_done else StepResult.pending())
+    shop.submit()
+    edit(shop, **new_price(amount))
+    is_repeated = before == "authorize" and (amount > 3000 or not is_done)
+    assert [call.split()[0] for call in shop.calls] == (["run", "undo", "run"] if is_repeated else ["run"])
+    shop.do(c.CompleteStep("o1", name="erp", step_key=shop.calls[-1].split()[1]))
+    assert (pick_list(shop), finish(shop)[0]) == ({1: {"cup": 3, "pot": 1}}, "delivered")
+
+
+def test_an_approval_covers_every_price_up_to_the_total_that_it_received(shop):
+    shop.add_step("credit", "authorize", result=StepResult.done())
+    shop.submit()
+    for line, amount in enumerate([3500, 2000, 3000], 2):
+        edit(shop, **new_price(amount, line))
+    assert (len(shop.calls), shop.orders["run"].total) == (3, TOTAL + 500)
+
+
+def test_a_step_is_repeated_for_the_same_sku_on_a_line_without_the_personalization(shop):
+    shop.add_step("engraving", "dispatch", result=StepResult.done())
+    shop.submit()
+    edit(shop, remove={2: 1}, add=[c.NewLine(sku="pot", quantity=1, amount=3000)])
+    assert [call.split()[0] for call in shop.calls] == ["run", "undo", "run"]
+
+
+@pytest.mark.parametrize("before", ["authorize", "allocate"])
+def test_a_shipment_rules_out_only_a_new_price_that_would_repeat_a_step(shop, before):
+    shop.add_step("erp", before, result=StepResult.done())
+    shop.submit()
+    shop.ship(lines={1: 3})
+    edit(shop, **new_price(2500))
+    if before == "authorize":
+        with pytest.raises(CommandRefused, match="the step erp would have to be undone"):
+            edit(shop, **new_price(3500, line=3))
+    else:
+        edit(shop, **new_price(3500, line=3))
+    assert {item.status for item in shop.view("o1").order.edits} == {"applied"}
+    assert (len(shop.calls), finish(shop)[0]) == (1, "delivered")
+
+
+@pytest.mark.parametrize("last_call", ["undo", "run"])
+def test_an_order_finishes_after_an_earlier_release_withdrew_a_step_for_a_new_price(shop, monkeypatch, last_call):
+    """Version 0.3.0 compared line numbers. The upgrade interrupts the undo or the second run."""
+    shop.add_step("erp", result=StepResult.done())
+    shop.submit()
+    with monkeypatch.context() as earlier:
+        earlier.setattr(progress, "origins", lambda placed: {line.number: line.number for line in placed.lines})
+
+        def upgrade():
+            earlier.undo()
+            raise ConnectionError
+
+        shop.replies[last_call] = [upgrade]
+        edit(shop, **new_price(2500))
+    assert (shop.statuses(), shop.calls[-1]) == (["done"], "run o1:step:erp:2")
+    assert finish(shop) == ("delivered", TOTAL - 500)
