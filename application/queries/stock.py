@@ -34,10 +34,10 @@ class StockQuery:
             rows = self.models.query(read, models=["stock_levels"], at_least=at_least)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
-    def is_unknown(self, sku: str) -> bool:
-        """Return whether orders have asked for a SKU that no warehouse has received or expected."""
+    def is_unknown(self, sku: str, *, is_supplied: bool) -> bool:
+        """Return whether no warehouse has ever received or expected an ordered SKU. For a supplier's, only now counts."""
         rows = self.levels(sku=sku)
-        return bool(rows) and not any(row.known for row in rows)
+        return bool(rows) and not any(row.on_hand or row.incoming if is_supplied else row.known for row in rows)
 
     def deliveries(
         self,

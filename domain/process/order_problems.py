@@ -163,7 +163,7 @@ def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
         return Item(
             kind=Kind.UNKNOWN_SKU,
             key=f"sku-{sku}",
-            tag="unknown SKU",
+            tag="cannot ship",
             problem=(
                 f"No warehouse can ship {decode_id(sku)} for this order: only {supplier} has it, but it lacks the rest "
                 "of the bundle or may not ship the order"

@@ -83,10 +83,11 @@ class Queries:
     def order_detail(self) -> "OrderDetailQuery":
         from orderwright.application.queries.order_detail import OrderDetailQuery
 
+        suppliers = suppliers_by_sku(warehouse_setups(self._settings))
         return OrderDetailQuery(
             store=self._storage.store(),
-            is_unknown_sku=lambda sku: self.stock.is_unknown(sku),  # noqa: PLW0108 - connects only for a backorder
-            suppliers=suppliers_by_sku(warehouse_setups(self._settings)),
+            is_unknown_sku=lambda sku: self.stock.is_unknown(sku, is_supplied=sku in suppliers),
+            suppliers=suppliers,
             diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,

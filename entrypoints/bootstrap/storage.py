@@ -18,7 +18,8 @@ from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.process_config import policy
+from orderwright.domain.process.warehouse_selection import suppliers_by_sku
+from orderwright.entrypoints.bootstrap.process_config import policy, warehouse_setups
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
@@ -203,7 +204,8 @@ class Storage:
         """Return the router for read model queries."""
         from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
 
-        return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
+        supplied = list(suppliers_by_sku(warehouse_setups(self._settings)))
+        return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack, supplied)
 
     def diagnosis(self) -> HealthQueries:
         """Return the diagnostic queries for the database and the job queue."""

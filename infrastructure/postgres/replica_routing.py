@@ -26,7 +26,8 @@ log = structlog.get_logger()
 class ReplicaRouter:
     """Opens connection pools to the replica and the primary on first use. They close with `exit_stack`."""
 
-    def __init__(self, settings: "Settings", primary: str, exit_stack: "ExitStack") -> None:
+    def __init__(self, settings: "Settings", primary: str, exit_stack: "ExitStack", supplied: Sequence[str]) -> None:
+        self._supplied = supplied
         self._settings = settings
         self._primary = primary
         self._exit_stack = exit_stack
@@ -68,7 +69,7 @@ class ReplicaRouter:
                 writable = dsn != self.replica
                 database = Database(dsn, application="orderwright queries", size=2, writable=writable)
                 self._exit_stack.callback(database.close)
-                self._queries[dsn] = ReadModelQueries(database)
+                self._queries[dsn] = ReadModelQueries(database, self._supplied)
         return self._queries[dsn]
 
     def _query_replica(

@@ -3,7 +3,7 @@
 Queries for lists return a limited number of rows at a time and use keyset pagination.
 """
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -57,10 +57,11 @@ class TimelineEntry:
 
 
 class ReadModelQueries:
-    """Runs queries on a shared connection pool. Thread-safe."""
+    """Runs queries on a shared connection pool. Thread-safe. `supplied` are the SKUs of untracked warehouses."""
 
-    def __init__(self, database: Database) -> None:
+    def __init__(self, database: Database, supplied: Iterable[str] = ()) -> None:
         self._database = database
+        self._supplied = {"supplied": list(supplied)}
 
     def list_orders(
         self, criteria: OrderFilter | None = None, *, limit: int = 50, before: int | None = None
@@ -76,7 +77,9 @@ class ReadModelQueries:
         with self._connection() as connection:
             for statement, arguments in statements(connection, criteria, limit=limit, before=before, stalled=stalled):
                 # Not prepared: the planner needs the parameter values to use its statistics.
-                rows = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
+                rows = connection.execute(
+                    statement, {**arguments, **self._supplied}, binary=True, prepare=False
+                ).fetchall()
                 if len(rows) == limit:
                     break
         return [ListedOrder(OrderSummary(*row[:-1]), [Problem(*item) for item in row[-1]]) for row in rows]
@@ -219,8 +222,9 @@ class ReadModelQueries:
         return [Total(*row) for row in self._rows("totals", {})]
 
     def _attention_rows(self, name: str, **arguments: object) -> Sequence[Any]:
+        statement = _ATTENTION[name].format(**_ATTENTION)
         with self._connection() as connection:
-            return connection.execute(_ATTENTION[name].format(**_ATTENTION), arguments, prepare=False).fetchall()
+            return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         with self._connection() as connection:

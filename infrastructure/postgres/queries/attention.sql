@@ -39,13 +39,17 @@ FROM step_runs r
 WHERE %(stalled)s AND r.state <> 'dead' AND r.step = 'allocate' AND r.due_at <= now() - interval '1 min'
 
 -- name: unknown_skus
--- The backorders of SKUs that no warehouse knows. OFFSET 0 forces one lookup per backordered SKU, so the time does not
--- depend on the number of SKUs. A dismissal is not a routine event, so only a watched order can have one.
+-- The backorders of SKUs that no warehouse knows, and of `supplied` SKUs that no warehouse has or expects now. OFFSET 0
+-- forces one lookup per backordered SKU, so the time does not depend on the number of SKUs. A dismissal is not a routine
+-- event, so only a watched order can have one.
 SELECT 'unknown_sku' AS kind, b.order_id, 'sku-' || b.sku AS key, b.sku
 FROM stock_backorders_v1 b
 WHERE b.sku IN (
     SELECT w.sku FROM (SELECT DISTINCT sku FROM stock_backorders_v1) AS w
-    WHERE NOT EXISTS (SELECT FROM stock_levels_v1 l WHERE l.sku = w.sku AND l.known OFFSET 0) OFFSET 0)
+    WHERE NOT EXISTS (
+        SELECT FROM stock_levels_v1 l
+        WHERE l.sku = w.sku AND l.known AND (l.on_hand > 0 OR w.sku <> ALL (%(supplied)s::text[])) OFFSET 0)
+      AND NOT EXISTS (SELECT FROM stock_deliveries_v1 d WHERE d.sku = w.sku OFFSET 0) OFFSET 0)
   AND NOT EXISTS (
     SELECT FROM attention_orders_v1 a
     WHERE a.order_id = b.order_id AND EXISTS (

@@ -2,7 +2,7 @@
 -- newest first, so the cost of a page barely depends on the number of orders. {conditions} are the remaining filters.
 
 -- name: page
-WITH unknown_skus AS MATERIALIZED (SELECT u.order_id FROM ({unknown_skus}) AS u)
+WITH unknown_skus AS MATERIALIZED (SELECT u.order_id, u.sku FROM ({unknown_skus}) AS u)
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
     s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
         s.units,
@@ -13,7 +13,10 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         || ARRAY(SELECT ARRAY[i.kind, i.tag, i.step, i.subject]
             FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
         || CASE WHEN s.units_backordered > 0 AND s.order_id IN (SELECT order_id FROM unknown_skus)
-            THEN ARRAY[['unknown_sku', 'unknown SKU', '', '']] END
+            THEN ARRAY(
+                SELECT DISTINCT ARRAY['unknown_sku',
+                    CASE WHEN u.sku = ANY (%(supplied)s::text[]) THEN 'cannot ship' ELSE 'unknown SKU' END, '', '']
+                FROM unknown_skus u WHERE u.order_id = s.order_id) END
 FROM (
     SELECT f.placed_position FROM (
         {ways}

@@ -4,14 +4,21 @@ from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.intake.accept import Intake
 from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.bundles.shop import submission
 from tests.domain.examples import CUPS
 from tests.entrypoints.cli.test_attention import operator as operator  # noqa: PLC0414 - a fixture
 from tests.support.shop import drive
@@ -20,7 +27,7 @@ TODAY = datetime.now(UTC).date()
 TYPO = OrderLine(number=2, sku="p%2Ct", quantity=1, amount=3000)
 
 
-def settle(operator):
+def settle(operator, **worker_options):
     """Run the jobs that allocate, edit and cancel, until none is due."""
     shop, steps = operator.shop, {Step.RISK, Step.AUTHORIZE, Step.ALLOCATE, Step.CANCEL}
     shop.world._outside = DecryptingGateway(shop.world.services.gateways(), operator.runtime.storage.key_store())
@@ -29,7 +36,7 @@ def settle(operator):
         jobs = [job for job in shop.store.runs() if job.key.step in steps and job.state != "dead"]
         return all(job.due_at > shop.store.now() for job in jobs)
 
-    drive(shop, is_idle, shop.worker(steps=steps), wake_ready_jobs=True)
+    drive(shop, is_idle, shop.worker(steps=steps, **worker_options), wake_ready_jobs=True)
     return [(item.order_id, item.key) for item in operator.items()]
 
 
@@ -56,15 +63,32 @@ def test_an_order_for_an_unknown_sku_is_listed_until_the_operator_acts(operator,
     assert (settle(operator), operator.runtime.queries.attention.counts()) == ([], {})
 
 
-def test_a_component_that_only_a_supplier_has_is_not_called_a_typing_error(operator, monkeypatch):
-    supplier = '{"id": "far", "service": "manual", "track_stock": false, "skus": ["p,t"]}'
+@pytest.mark.parametrize("was_stocked", [False, True])
+def test_a_bundle_that_no_warehouse_can_ship_is_listed_until_its_component_is_expected(
+    operator, monkeypatch, was_stocked
+):
+    supplier = '{"id": "far", "service": "manual", "track_stock": false, "skus": ["lid"]}'
     monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", f'[{{"id": "north"}}, {supplier}]')
-    for command in ("bundles set duo --component cup:1 --component p,t:1", "bundles list"):
-        assert "bundle duo: no warehouse can ship it: only far has p,t" in operator.run(command).output
-    operator.place(lines=(CUPS, TYPO))  # this worker does not know the supplier, so it backorders as for a bundle
-    assert settle(operator) == [("o1", "sku-p%2Ct")]
-    for command in ("attention list", "orders show o1"):
-        assert "No warehouse can ship p,t" in operator.run(command).stdout
+    if was_stocked:
+        operator.run("stock receive north lid 1 --delivery d1")
+        operator.run("stock adjust north lid --reason broken -- -1")
+    for command in ("bundles set duo --component cup:1 --component lid:1", "bundles list"):
+        assert "bundle duo: no warehouse can ship it: only far has lid" in operator.run(command).output
+    with Runtime(load({})[0]) as runtime:
+        shop, operator.runtime = operator.shop, runtime
+        shop.policy = replace(shop.policy, warehouse_setups=warehouse_setups(load({})[0]))
+        monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+        intake = Intake(shop.store, shop.send_wakeups, shop.policy, key_store=runtime.storage.key_store())
+        intake.accept([submission({"sku": "duo", "quantity": 1, "amount": 5000})])
+        warehouses = (Warehouse(id="north"), Warehouse(id="far"))
+        assert settle(operator, warehouses=warehouses) == [("o1", "sku-lid")]
+        for command in ("attention list", "orders show o1"):
+            assert "No warehouse can ship lid" in operator.run(command).stdout
+        stuck = operator.run("orders list --stuck").stdout
+        assert ("cannot ship" in stuck, "unknown SKU" in stuck) == (True, False)
+        operator.run(f"stock expect north lid 1 --delivery po --date {TODAY + timedelta(days=2)}")
+        assert operator.items() == []
+        assert "No warehouse can ship" not in operator.run("orders show o1").stdout
 
 
 def test_sold_out_digital_and_held_goods_are_not_unknown_skus(operator):
