@@ -120,11 +120,25 @@ def allocations_match_orders(evidence: Evidence) -> Findings:
             stock = fold_stock(events)
             allocated.update({(stream, key): quantity for key, quantity in stock.allocations.items() if quantity})
             queued.update({(stream, key): quantity - stock.reserved[key] for key, quantity in stock.queue.items()})
+            yield from _excess_reservations(stream, stock, models)
     yield from _differences(allocated, needed, "allocates")
     yield from _differences(queued, waiting, "queues")
     for model in models.values():
         if model.outcome is not None and (model.required_allocations() or model.backorders):
             yield model.order_id, "is closed and still waits for goods"
+
+
+def _excess_reservations(stream: str, stock: StockModel, models: dict[str, OrderModel]) -> Findings:
+    """Check that an order reserves only units that it has not cancelled and that none of its parcels has."""
+    sku = stream.partition("+")[2]
+    for order_id, quantity in stock.queue.items():
+        if not (reserved := stock.reserved[order_id]) or (model := models.get(order_id)) is None:
+            continue
+        assigned = by_line(item for assignment in model.assigned.values() for item in assignment["units"])
+        open_units = model.ordered - model.cancelled - assigned
+        needed = sum(open_units[line["number"]] for line in model.placed["lines"] if line["sku"] == sku)
+        if reserved < 0 or quantity > needed:
+            yield stream, f"reserves {reserved} of {quantity} for {order_id}, which still needs {needed}"
 
 
 def _differences(actual: Counter[tuple[str, str]], expected: Counter[tuple[str, str]], verb: str) -> Findings:

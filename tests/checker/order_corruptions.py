@@ -230,6 +230,11 @@ def a_closed_order_still_waits_in_the_queue(run: MutableEvidence) -> None:
     run.insert_event(row, run.last_event(), data={"order_id": "A1-simple"})
 
 
+def an_order_reserves_units_that_it_does_not_need(run: MutableEvidence) -> None:
+    row = run.event("StockBackordered", "EAST+RARE")
+    run.insert_event(row, run.last_event(), data={"order_id": "A1-simple", "quantity": 1, "reserved": 1})
+
+
 def a_plan_covers_more_than_was_ordered(run: MutableEvidence) -> None:
     planned = run.event("FulfillmentPlanned", "A1-simple")["data"]["assignments"][0]
     planned["units"][0]["quantity"] += 1
@@ -350,6 +355,7 @@ ORDER_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K13", more_was_shipped_than_allocated),
     ("K14", a_cancellation_kept_its_allocation),
     ("K14", a_closed_order_still_waits_in_the_queue),
+    ("K14", an_order_reserves_units_that_it_does_not_need),
     ("K15", a_plan_covers_more_than_was_ordered),
     ("K15", two_parcels_have_one_tracking_number),
     ("K45", a_part_of_a_bundle_shipped),
