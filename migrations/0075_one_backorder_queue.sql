@@ -18,16 +18,6 @@ DELETE FROM stock_queue_blocks_v1;
 INSERT INTO stock_queue_blocks_v1 (warehouse, sku, block, claimed)
 SELECT warehouse, sku, block, sum(backordered) FROM stock_queue_v1 WHERE backordered > 0 GROUP BY warehouse, sku, block;
 
--- An order whose backorders are all 0 can now need a job that pauses them. A worker drops the jobs that are not needed.
-INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at)
-SELECT q.order_id, 'allocate', 0,
-    1 + (SELECT count(*) FROM events e WHERE e.stream = 'order-' || q.order_id AND e.type = 'FulfillmentPlanned'),
-    'ready', now(), now()
-FROM stock_queue_v1 q
-GROUP BY q.order_id
-HAVING sum(q.backordered) = 0
-ON CONFLICT DO NOTHING;
-
 -- The first job of an order has the ordinal 1, and waits only for the release date of a preorder.
 UPDATE step_runs r SET due_at = now(), wake_at = now() + w.place * interval '1 us'
 FROM (

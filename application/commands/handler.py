@@ -45,7 +45,8 @@ from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.context import at_all_warehouses, require_placed
+from orderwright.domain.process.steps.allocation import backordered_stock, update_reservations
+from orderwright.domain.process.steps.context import after, at_all_warehouses, require_placed
 from orderwright.domain.process.warehouse_selection import Warehouse
 
 MAX_ATTEMPTS = 10
@@ -132,7 +133,7 @@ class CommandHandler:
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
-            own = set(command.stock_streams(view))
+            own = command.stock_streams(view) | backordered_stock(view)
             everywhere = at_all_warehouses(own, self.warehouses)
             # Few changes free units, so only those read the other warehouses, where orders may wait for them.
             with suppress(_MoreStockNeeded):
@@ -143,7 +144,7 @@ class CommandHandler:
             return CommandResult(status=Status.TOO_LATE, refusal=refusal)
         except CommandRefused:
             # Stock and linked orders are read after the order, so a concurrent change can cause a false refusal.
-            if linked or command.stock_streams(view):
+            if linked or view.order.backorders or command.stock_streams(view):
                 self._require_unchanged(view)
             raise
 
@@ -169,7 +170,8 @@ class CommandHandler:
                 target = transaction = stack.enter_context(self.store.transaction())
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
-            change = Transition.of(view, command.decide(view, context))
+            changes = command.decide(view, context)
+            change = Transition.of(view, changes + update_reservations(view, after(view, changes), context))
             if own and command.adds_stock:
                 refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
             if context.stock.has_freed_units() and own != at_all_warehouses(own, self.warehouses):

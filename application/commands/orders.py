@@ -27,8 +27,7 @@ from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView, non_gateway_refunds
 from orderwright.domain.process.goods_checks import packing_notice
-from orderwright.domain.process.steps.allocation import backordered_stock, resume_backorders
-from orderwright.domain.process.steps.context import Changes, after, on_order, require_placed
+from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address, Money, by_line
 
 
@@ -212,16 +211,12 @@ class ReleaseOrder(OrderCommand):
             raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
 
-    def stock_streams(self, view: OrderView) -> set[str]:
-        return backordered_stock(view)
-
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         release = orders.ReleaseHold(
             reason=None, note=context.encrypt(view, self.note), by=context.actor, at=context.now
         )
         holds = holds_to_release(view.order, self.reason, self.name or "")
-        released = on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
-        return released + resume_backorders(after(view, released), context) if released else ()
+        return on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)

@@ -28,6 +28,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, Policy, stock_stream
 from orderwright.domain.process.steps import Context
 from orderwright.domain.process.steps import stock_losses as losses
+from orderwright.domain.process.steps.allocation import backordered_stock, update_reservations
 from orderwright.domain.process.steps.context import Changes, StockBook, after, at_all_warehouses
 from orderwright.domain.streams import fulfillment_number, split_fulfillment_id, warehouse_and_sku
 
@@ -168,8 +169,8 @@ class StockLoss:
         unlocked = cache.book([self._stream])
         plan, version = self._plan(unlocked[self._stream]), unlocked.version(self._stream)
         locked, streams = _order_ids(plan.parcels()), self._streams(plan)
-        if len(streams) > 1:
-            streams = sorted(at_all_warehouses(streams, self._warehouses))  # to wake the orders that wait there
+        if plan.lost:
+            streams = sorted(at_all_warehouses(streams, self._warehouses))  # orders may wait at any of them
             cache.read(streams)
         with self._store.transaction() as transaction:
             book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
@@ -231,8 +232,7 @@ class StockLoss:
         self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
     ) -> AppendRequest:
         streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
-        if len(streams) > 1:  # the order reserves the rest of its bundles where it waits
-            streams = sorted(at_all_warehouses(streams, self._warehouses))
+        streams = [stream for stream in {*streams, *backordered_stock(view)} if stream in book]
         versions, (_, sku) = {stream: book.version(stream) for stream in streams}, warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
         changes: Changes = ()
@@ -242,6 +242,7 @@ class StockLoss:
                 changes += losses.short_pick(after(view, changes), number, sku, plan.lost[name], self._adjust, context)
             if name == plan.missed:
                 changes += losses.question_count(after(view, changes), number, sku, self._adjust, context)
+        changes += update_reservations(view, after(view, changes), context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
         return request_for(Transition.of(view, changes), self._policy, meta, versions)
 

@@ -7,8 +7,11 @@ changes in one transaction.
 from collections.abc import Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.dead_letters.resolution_instructions import custom_step_options
+from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.store import AppendRequest
@@ -127,17 +130,9 @@ def _append_request(  # noqa: PLR0913 - the parts of an append request
         if not is_stock_stream(stream):
             view = processes.extend(view, stream, [event])
     after = LoadedOrder.of(view, policy)
-    request = AppendRequest(
-        lock=view.order_id,
-        expected={stream: 0 for stream, _ in changes} | dict(order.view.versions),
-        events=changes,
-        meta=decision_meta(record, action, operator),
-        new_jobs=sorted(
-            desired for key, desired in after.desired_jobs.items() if key not in order.desired_jobs or key == revived
-        ),
-        dropped=sorted(order.desired_jobs.keys() - after.desired_jobs.keys()),
-        revived=[revived] if revived and revived in after.desired_jobs else [],
-    )
+    request = build_append_request(order, after, changes, decision_meta(record, action, operator), {})
+    if revived and revived in after.desired_jobs:
+        request = replace(request, new_jobs=sorted({*request.new_jobs, after.desired_jobs[revived]}), revived=[revived])
     return request, after
 
 
@@ -152,4 +147,5 @@ def _on_process(job: JobKey, event: StepRetried | StepDiscarded | StepRestored) 
 
 def _wake_ups(request: AppendRequest, job: JobKey | None = None) -> list[tuple[str, str]]:
     due = [(desired.key.step.value, desired.key.order_id) for desired in request.new_jobs if desired.due is None]
+    due += [(Step.ALLOCATE.value, order_id) for order_id in request.due_now]
     return due if job is None else [*due, (job.step.value, job.order_id)]

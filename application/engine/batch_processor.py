@@ -45,6 +45,7 @@ from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.process.restore import Restore
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.steps.allocation import backordered_stock
 from orderwright.domain.process.steps.context import at_all_warehouses
 from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.process.steps.recovery import stock_to_record
@@ -206,6 +207,8 @@ class BatchProcessor:
                 if _precedes_allocation(view, job.key) and options.carry and Step.ALLOCATE in options.steps:
                     planned = steps.stock_to_begin(view, job.key._replace(step=Step.ALLOCATE), self.warehouses)
                     needed |= planned if all(stream in self.stock for stream in planned) else set()
+        if needed or not view.order.waits():  # the step may reduce a parcel, or resume paused backorders
+            needed |= backordered_stock(view)
         only_ships = not inputs.to_start and all(isinstance(answer, ParcelAccepted) for _, answer in inputs.responses)
         if only_ships or not needed or len(self.warehouses) == 1:
             return needed

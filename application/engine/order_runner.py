@@ -23,6 +23,7 @@ from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived
 from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.steps import Context, StepResult
+from orderwright.domain.process.steps.allocation import update_reservations
 from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.notifications import needs_promise_date
 from orderwright.domain.streams import is_stock_stream
@@ -345,6 +346,7 @@ class _OrderRunner:
             self._rescheduled[job.key] = step_result
 
     def _apply(self, step_result: StepResult) -> None:
+        before = self._view
         written: dict[str, int] = {}
         for stream, events in step_result.changes:
             written[stream] = written.get(stream, 0) + len(events)
@@ -358,6 +360,8 @@ class _OrderRunner:
                 self._view = processes.extend(self._view, stream, events)  # type: ignore[arg-type]
         if step_result.changes:
             self._loaded = None
+        if self._view is not before and (reservations := update_reservations(before, self._view, self._context)):
+            self._apply(StepResult(changes=reservations))
 
     def _handle_error(self, job: Job, error: Exception) -> None:
         if job.key in self._carried:

@@ -212,8 +212,7 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
     if order.cancelling or order.closed:
         raise CommandRefused("the order is being cancelled or closed, so no stock can be allocated to it")
     assigned_ids = {assignment.fulfillment_id for assignment in order.assignments}
-    pauses = order.reserves_stock and not has_backordered_units(command.backorders)
-    unchanged = order.plans > 0 and not (command.missing or pauses) and command.backorders == order.backorders
+    unchanged = order.plans > 0 and not command.missing and command.backorders == order.backorders
     if unchanged and all(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         return []
     if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):

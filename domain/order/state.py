@@ -79,7 +79,6 @@ class Order(Struct, frozen=True, kw_only=True):
     - `holds`: the active holds by name (see `holds.py`). `all_holds` also includes those that have ended.
     - `planned_at`: None if stock allocation is due immediately, as for a new order or after a hold is released.
     - `first_planned_at`: the time of the first allocation, which is the order's age in the backorder queues.
-    - `reserves_stock`: the backorders are not paused. They can all be 0 after a `ship-complete` order was reduced.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
     - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
@@ -100,7 +99,6 @@ class Order(Struct, frozen=True, kw_only=True):
     plans: int = 0
     planned_at: datetime | None = None
     first_planned_at: datetime | None = None
-    reserves_stock: bool = False
     short_since: datetime | None = None
     assignments: tuple[Assignment, ...] = ()
     backorders: tuple[Backorder, ...] = ()
@@ -206,15 +204,13 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
         case HoldReleased():
             holds = {name: hold for name, hold in order.holds.items() if name != (event.name or event.reason)}
             excluded = () if event.reason is HoldReason.NO_WAREHOUSE else order.excluded
-            reserves = order.reserves_stock or bool(order.backorders and not holds)
-            return replace(order, holds=holds, planned_at=None, excluded=excluded, reserves_stock=reserves)
+            return replace(order, holds=holds, planned_at=None, excluded=excluded)
         case FulfillmentPlanned():
             planned = replace(
                 order,
                 plans=order.plans + 1,
                 planned_at=event.at,
                 first_planned_at=order.first_planned_at or event.at,
-                reserves_stock=has_backordered_units(event.backorders),
                 short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
@@ -240,7 +236,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return _apply_address_change(order, event)
         case AssignmentReduced():
             kept = _reduce_assignments(order.assignments, event)
-            order = _exclude(order, event) if event.excludes else order
+            order = _exclude(order, event) if event.excludes else _keep_places(order, event)
             return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
         case AssignmentExtended():
             return _recount(_apply_extension(order, event))
@@ -282,8 +278,6 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
         return order
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
     has_parcels = bool(event.lines and order.plans)
-    if event.lines and event.backorders and not order.holds:
-        order = replace(order, reserves_stock=True)
     increase = event.total.amount - placed.total.amount
     return replace(
         _end_edit(_end_plans(order, event), status="applied", increase=increase, applied_at=event.at),
@@ -325,9 +319,21 @@ def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended | OrderE
         order,
         assignments=tuple([reduced.get(a.fulfillment_id, a) for a in kept]),
         backorders=event.backorders,
-        reserves_stock=has_backordered_units(event.backorders) or (order.reserves_stock and bool(event.backorders)),
         short_since=order.short_since if has_backordered_units(event.backorders) else None,
     )
+
+
+def _keep_places(order: Order, event: AssignmentReduced) -> Order:
+    """Give the lines that lost units a queue position. An order waits for a SKU at only one warehouse."""
+    origin = next((item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id), "")
+    homes = {item.units.sku: item.warehouse for item in order.backorders}
+    queued = {item.units.line for item in order.backorders}
+    places = [
+        Backorder(warehouse=homes.get(units.sku, origin), units=replace(units, quantity=0))
+        for units in event.units
+        if units.line not in queued
+    ]
+    return replace(order, backorders=(*order.backorders, *places))
 
 
 def _exclude(order: Order, event: AssignmentReduced) -> Order:

@@ -343,7 +343,7 @@ def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    if view.order.reserves_stock:
+    if view.order.waits():
         yield _job(view, Step.ALLOCATE, 0, view.order.plans + 1)
 
 

@@ -40,6 +40,9 @@ class PromiseShop(BundleShop):
         self.order(*lines, order_id=order_id, ship_to=address, **(options or {}))
         assert self.view(order_id).order.plans
 
+    def send_wakeups(self, pairs):
+        super().send_wakeups([(step, order_id) for step, order_id in pairs if order_id not in self.slow])
+
     def work(self):
         """Run the due jobs, except those of the `slow` orders. With `random`, run one order at a time in any sequence."""
         for _ in range(500):

@@ -7,7 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
+from orderwright.application.dead_letters import DeadLetterManager
+from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.ports.dead_letters import Filter
+from orderwright.domain import outside
+from orderwright.domain.errors import Poison
 from orderwright.domain.process.warehouse_selection import Warehouse
+from tests.memory.dead_letters import MemoryDeadLetters
 from tests.promises.shop import PromiseShop
 
 COMPLETE = {"shipping_policy": "ship-complete"}
@@ -191,6 +197,80 @@ def test_an_order_that_loses_its_units_comes_before_newer_orders(shop):
     assert list(shop.stock().backorders) == ["older", "newer"]
     shop.fill("south", cup=1)
     assert shop.served("older", "newer") == ["older"]
+
+
+LOSSES = {
+    "short pick": c.ReportShortPick("older", lines={1: 1}),
+    "write-off": c.AdjustStock("north", "cup", -1, reason="broken"),
+    "count": c.CountStock("north", "cup", 0, packed_included=True),
+}
+
+
+@pytest.mark.parametrize("loss", LOSSES)
+@pytest.mark.parametrize("is_held", [False, True])
+def test_an_order_that_loses_its_units_comes_first_before_its_job_runs(shop, loss, is_held):
+    shop.fill(cup=1)
+    shop.buy("older", cup=1)
+    shop.fill("south", cup=1)
+    with shop.delaying("older"):
+        if is_held:
+            shop.do(c.HoldOrder("older"))
+        shop.do(LOSSES[loss])
+        shop.do(c.ReleaseOrder("older"))
+        shop.buy("newer", cup=1, country="DE")
+        assert shop.served("older", "newer") == []
+    assert shop.served("older", "newer") == ["older"]
+
+
+@pytest.mark.parametrize("command", [c.HoldOrder("older"), c.CancelOrder("older")])
+def test_an_order_that_stops_right_after_a_loss_passes_the_stock_on(shop, command):
+    shop.fill(cup=1)
+    shop.buy("older", cup=1)
+    shop.fill("south", cup=1)
+    with shop.delaying("older"):
+        shop.do(LOSSES["write-off"])
+        shop.buy("newer", cup=1, country="DE")
+        shop.do(command)
+    assert shop.served("newer") == ["newer"]
+
+
+def test_an_order_that_a_new_payment_method_releases_comes_first_before_its_job_runs(shop):
+    shop.buy("held", cup=1)
+    shop.do(c.HoldOrder("held", reason="AWAITING_PAYMENT"))
+    shop.fill("south", cup=1)
+    with shop.delaying("held"):
+        shop.do(c.ChangePaymentToken("held", token="tok_new"))
+        shop.buy("later", cup=1)
+    assert shop.served("held", "later") == ["held"]
+
+
+def test_stock_that_arrives_during_a_dead_letter_is_allocated_when_it_is_resolved(shop):
+    shop.policy = replace(shop.policy, backorder_recheck=timedelta(days=9999))
+    shop.close()
+    shop.workers.clear()
+    shop.worker(lease=timedelta(days=9999), warehouses=(Warehouse(id="north"), Warehouse(id="south")))
+    shop.fill(cup=1)
+    shop.buy("o1", cup=1, pot=1)
+    shop.world.faults[outside.AuthorizePayment].append(Poison("unreadable response"))
+    shop.store.clock.advance(shop.view("o1").payment.expires_at - shop.store.now())
+    shop.work()
+    shop.fill("south", pot=1)
+    assert shop.served("o1") == []
+    manager = DeadLetterManager(
+        store=shop.store,
+        dead_letters=MemoryDeadLetters(shop.store),
+        publisher=None,
+        send_wakeups=shop.send_wakeups,
+        policy=shop.policy,
+        warehouses=(),
+        messages=None,
+    )
+    [letter] = manager.dead_letters.page(Filter())
+    call, _ = shop.world.requests(outside.AuthorizePayment)[-1]
+    reference = shop.world.call(call, inquire_first=False, before_acting=lambda: None).reference
+    assert manager.resolve(letter.id, True, reference, Operator(by="staff", reason="found at the provider")).done
+    shop.work()
+    assert shop.served("o1") == ["o1"]
 
 
 def test_an_order_keeps_its_place_when_a_new_address_moves_it_to_another_warehouse(shop):

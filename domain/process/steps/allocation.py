@@ -15,7 +15,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.order import CancelReason, Order, ShippingPolicy
 from orderwright.domain.process import warehouse_selection
-from orderwright.domain.process.custom_steps.progress import blocks
+from orderwright.domain.process.custom_steps.progress import blocks, is_stalled
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.scheduling import release_date
@@ -252,7 +252,7 @@ def _hold_for_unknown_store(view: OrderView, store: str, context: Context) -> St
 def _hold_for_lack_of_warehouse(view: OrderView, context: Context) -> StepResult:
     hold = orders.PlaceHold(reason=orders.HoldReason.NO_WAREHOUSE, note="", by="warehouse", at=context.now)
     changes = on_order(view, hold)
-    paused = _pause_backorders(after(view, changes), context).changes if view.order.reserves_stock else ()
+    paused = _pause_backorders(after(view, changes), context).changes if view.order.waits() else ()
     return StepResult(changes=changes + paused)
 
 
@@ -359,52 +359,38 @@ def update_backorders(
     return _update_queues(view, claims, context)
 
 
-def resume_backorders(view: OrderView, context: Context) -> Changes:
-    """Reserve the units of an order that is no longer held, so that no later order takes them before its job runs."""
-    if view.order.holds or not view.order.backorders:
-        return ()
-    needed, claims = by_sku(view.order.to_plan()), {}
-    for stream, missing in _by_stream(view.order.backorders).items():
-        quantity = needed.get(warehouse_and_sku(stream)[1], 0)
-        claim = replace(context.stock[stream].claim_of(view.order_id), reserved=quantity - missing)
-        claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
-    return _update_queues(view, claims, context)
+def update_reservations(before: OrderView, view: OrderView, context: Context) -> Changes:
+    """Bring the queues up to date with a change to the order, so that no later order takes its units before its job runs.
 
-
-def shorten_parcel(
-    view: OrderView, reduce: orders.ReduceAssignment, warehouse: str, intact: Sequence[Units], context: Context
-) -> Changes:
-    """Take lost units from a parcel's plan. The order reserves `intact`, the rest of their bundles, in the same step.
-
-    A later order could otherwise take those units before this order's job has run.
+    Call this after every command and step. An order that may allocate reserves all the units that it lacks. One that is
+    stopped gives them up, and its `allocate` job then pauses the backorders.
     """
     order = view.order
-    if not intact or order.holds or order.cancelling or blocks(view, "allocate"):
-        return on_order(view, reduce)
-    homes = {item.units.sku: item.warehouse for item in order.backorders}
-    queued = {item.units.line for item in order.backorders}
-    positions = [
-        orders.Backorder(warehouse=homes.get(units.sku, warehouse), units=replace(units, quantity=0))
-        for units in reduce.units
-        if units.line not in queued
-    ]
-    enqueue = orders.PlanFulfillment(
-        assignments=(), backorders=(*order.backorders, *positions), missing=(), at=context.now
-    )
-    changes = on_order(view, enqueue, reduce)
-    short = after(view, changes)
-    needed, claims = by_sku(short.order.to_plan()), []
-    for sku in sorted(by_sku(intact)):
-        stream = stock_stream(homes.get(sku, warehouse), sku)
-        if stream not in context.stock:
-            continue  # a command that frees units runs again with the stock of all warehouses
-        reserved = needed[sku] - _by_stream(order.backorders)[stream]
-        claim = replace(context.stock[stream].claim_of(view.order_id), since=_place(short, sku, context))
-        backorder = stocks.Backorder(
-            order_id=view.order_id, quantity=needed[sku], claim=replace(claim, reserved=reserved)
+    if not order.backorders or order.is_ending():
+        return ()
+    is_stopped = _is_stopped(view)
+    has_new_demand = order.unplanned() and order.to_plan() != before.order.to_plan()
+    if is_stopped == _is_stopped(before) and not has_new_demand:
+        return ()
+    needed, bundles = by_sku(order.to_plan()), _waiting_bundles(require_placed(view), order.backorders)
+    claims = []
+    for stream, missing in _by_stream(order.backorders).items():
+        warehouse, sku = warehouse_and_sku(stream)
+        if stream not in context.stock or context.policy.setup_of(warehouse).untracked:
+            continue
+        quantity = missing if is_stopped else needed.get(sku, 0)
+        claim = replace(
+            context.stock[stream].claim_of(view.order_id),
+            since=_place(view, sku, context) or context.now,
+            reserved=quantity - missing,
+            bundle=bundles.get(sku, ()),
         )
-        claims.append((stream, backorder))
-    return changes + on_stocks(context, claims)
+        claims.append((stream, stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)))
+    return on_stocks(context, claims)
+
+
+def _is_stopped(view: OrderView) -> bool:
+    return bool(view.order.holds) or is_stalled(view, "allocate")
 
 
 def _claims(

@@ -93,8 +93,6 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
         changes += _complete_bundles(after(view, changes), change, context)
         if view.fulfillments[change.number].may_be_packed():
             changes += request_check(view, change.number, "addition", change.exchanged, context)
-    if edit.lines:
-        changes += allocation.resume_backorders(after(view, changes), context)
     return changes
 
 

@@ -22,7 +22,6 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.jobs import JobKey
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.scheduling import LIST_RECHECK
-from orderwright.domain.process.steps.allocation import shorten_parcel
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -191,7 +190,7 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
     if parcel.is_untracked():
         return changes + on_order(view, replace(reduce, excludes="skus"))
-    changes += shorten_parcel(view, reduce, warehouse, intact, context)
+    changes += on_order(view, reduce)
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):
         stream = stock_stream(warehouse, sku)

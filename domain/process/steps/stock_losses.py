@@ -16,11 +16,11 @@ from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.allocation import shorten_parcel
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     on_fulfillment,
+    on_order,
     release,
     request_check,
     require_placed,
@@ -133,6 +133,6 @@ def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adju
     return (
         on_fulfillment(view, number, report)
         + request_check(view, number, "shortage" if parcel.may_be_packed() else "delay", units, context)
-        + shorten_parcel(view, reduced, warehouse, intact, context)
+        + on_order(view, reduced)
         + release(warehouse, parcel_id, units, context)
     )

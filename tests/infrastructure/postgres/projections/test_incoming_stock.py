@@ -89,6 +89,7 @@ def test_the_migrations_derive_the_new_columns_and_the_queues_from_existing_even
     assert supply.queued == (605, 0)
     places = {order_id: (place.ahead.flexible, place.own) for order_id, place in supply.places.items()}
     assert places == {"o1": (0, 1), "held": (1, 0), "q200": (401, 2), "again": (601, 4)}
+    assert execute(database, "SELECT step FROM step_runs WHERE order_id = 'held'") == []  # it stays paused
 
 
 def test_the_units_ahead_of_an_order_are_those_of_the_older_orders_at_every_warehouse(database):
