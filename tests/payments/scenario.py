@@ -487,9 +487,11 @@ class Scenario:
             self.oracle.approved_refunds += result.effect.refunded.amount
         if isinstance(command, CollectPayment) and result.effect.settled:
             self.oracle.written_off += result.effect.settled.amount
-        if isinstance(command, ReleaseOrder) and not self.view.order.holds:  # it accepts the losses that are visible
+        if isinstance(command, ReleaseOrder) and self.view.order.holds.keys() <= {"fraud-review"}:
+            # The operator accepts the visible losses, except a review whose hold still waits for its approval.
             for alert in self.oracle.alerts:
-                alert.accepted = alert.object_id in self.view.payment.fraud_alerts
+                recorded = self.view.payment.fraud_alerts.get(alert.object_id)
+                alert.accepted = recorded is not None and not (recorded.kind == "review" and self.view.order.holds)
             for loss in self.oracle.losses:
                 loss.accepted = loss.object_id in self._recorded_losses()
         return result
