@@ -13,6 +13,10 @@ from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.process.steps.refunds import refundable_units
 from orderwright.domain.returns import EarlierRefunds
+from orderwright.domain.values import by_line
+
+_DEDUCT = "Deduct the earlier refund, unless it was for something else."
+_CHECK_SHOP = "First check that the shop has not refunded these goods."
 
 
 def wait_for_payment(view: OrderView) -> Advice | None:
@@ -65,6 +69,23 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     return _refund_or_replace(view, "Refund or reship it.", quantities, refund, reship)
 
 
+def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:
+    """Adapt a check's claims for units that the parcel lacked to a dispute, a pending sync or an earlier refund."""
+    claims = {action.name: action for action in actions if action.when is Condition.PARCEL_LACKED_UNITS}
+    if not claims:
+        return words, actions
+    refund = claims[ActionName.REFUND_PARCEL]
+    others = [action for action in actions if action not in claims.values()]
+    show = Action(ActionName.SHOW_ORDER, view.order_id, when=refund.when)
+    if wait := wait_for_payment(view):
+        return f"{words} {wait[0]}", (*others, show)
+    if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
+        return f"{words} {_DEDUCT}", (*others, replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
+    if earlier_refunds.refunded_in_shop(view):
+        return f"{words} {_CHECK_SHOP}", (*others, show)
+    return words, actions
+
+
 def for_return(view: OrderView, number: int) -> Advice:
     """Advise on a return whose goods have arrived."""
     item = view.returns.by_number[number]
@@ -88,10 +109,10 @@ def _refund_or_replace(view: OrderView, words: str, quantities: Counter[int], re
     ]
     if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & quantities:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)
-        return f"{words} Deduct the earlier refund, unless it was for something else.", (deduct, *in_full)
+        return f"{words} {_DEDUCT}", (deduct, *in_full)
     if earlier_refunds.refunded_in_shop(view):
         show = Action(ActionName.SHOW_ORDER, view.order_id)
-        return f"{words} First check that the shop has not refunded these goods.", (show, *in_full)
+        return f"{words} {_CHECK_SHOP}", (show, *in_full)
     return words, (refund, resend)
 
 

@@ -143,6 +143,7 @@ def order_rules() -> tuple[Rule, ...]:
         _disputes,
         _payment_checks,
         _failed_dispute_refunds,
+        _refunds_after_appeals,
         _undelivered,
         _voided_labels,
         _shop_changes,
@@ -419,6 +420,7 @@ def _checks(view: OrderView) -> Iterator[Item]:
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
                 problem, action, actions = goods_checks.explain(view, check)
+                action, actions = compensation_advice.for_check(view, action, actions)
                 of_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
                 yield Item(
                     kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
@@ -514,6 +516,30 @@ def _failed_dispute_refunds(view: OrderView) -> Iterator[Item]:
                 ),
                 action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
                 actions=(_dismiss(view, key),),
+            )
+
+
+def _refunds_after_appeals(view: OrderView) -> Iterator[Item]:
+    """Yield the settled refunds that a lost dispute no longer pays. Staff may have paid them in full all the same."""
+    currency = require_placed(view).total.currency
+    for number, refund in view.payment.refunds.items():
+        if not refund.paid_by_disputes:
+            continue
+        amount = _money(view, refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
+        if amount.amount > 0:
+            key = f"settled-refund-{number}-{amount.amount}"
+            action, actions = compensation_advice.wait_for_payment(view) or (
+                "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
+                (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
+            )
+            yield Item(
+                kind=Kind.PAYMENT_CHECK,
+                key=key,
+                tag=f"{format_money(amount)} may be owed",
+                problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
+                action=action,
+                actions=actions,
+                amount=amount,
             )
 
 
@@ -708,7 +734,7 @@ def _custom_steps(view: OrderView) -> Iterator[Item]:
             yield Item(
                 kind=Kind.CUSTOM_STEP,
                 key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
-                tag=f"step {task.label} {outcome.removeprefix('was ')}",
+                tag=f"step {task.label} {run.status.replace('_', ' ')}",
                 problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
                 action="Fix the cause and run the step again. You can also complete or skip it, or cancel the order.",
                 actions=tuple(

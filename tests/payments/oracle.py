@@ -140,6 +140,7 @@ class Oracle:
         assert _listed(outside, "money_owed") >= unused, f"unlisted: {unused} paid outside Stripe buys no goods"
         items = [item for item in items if item not in outside]
         value, owed, missing = self.due(shipped), _listed(items, "money_owed"), _listed(items, "unpaid", "shortfall")
+        owed += sum(item.amount.amount for item in items if item.key.startswith("settled-refund-"))
         state = f"{kept} kept for goods worth {value}, with {owed} listed as owed and {missing} as missing"
         minimum = value - self.approved_refunds - self.written_off
         assert kept - owed <= value, f"unlisted: surplus, {state}"

@@ -5,6 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright.application.commands.payments import SyncPayment
+from orderwright.domain.process.actions import Condition
 from orderwright.domain.process.order_problems import order_items
 from tests.payments.scenario import Scenario, run
 from tests.payments.storage import ORDER
@@ -95,3 +96,26 @@ def test_a_failed_refund_waits_for_a_pending_sync():
         assert advice_of(scenario) == {"refund-1": (500, ["show_order"])}
         scenario.step("wait 2")
         assert advice_of(scenario) == {"refund-1": (500, ["settle", "review_failed_refunds"])}
+
+
+@pytest.mark.parametrize(("dispute", "owed"), [(4499, 2000), (500, 500)])
+def test_a_settled_refund_is_listed_again_if_the_dispute_that_paid_it_is_won_on_appeal(dispute, owed):
+    appealed = OVERTAKEN.format(refund=2000, dispute=dispute) + "; decide lost; clerk 0; appeal; poll"
+    key = f"settled-refund-1-{owed}"
+    assert advice(appealed)[key] == (owed, ["show_order"])
+    assert advice_of(run(appealed + "; decide won; poll")) == {key: (owed, ["dismiss"])}
+    assert advice(appealed + "; decide won; clerk 0") == {}
+    assert advice(appealed + "; decide lost; poll") == {}
+
+
+def test_a_refund_that_staff_paid_after_a_won_appeal_is_not_listed_again():
+    steps = "; decide lost; poll; appeal; poll; decide won; clerk 0"
+    scenario = run(OVERTAKEN.format(refund=2000, dispute=4499) + steps, finish=False)
+    assert (advice_of(scenario), scenario.oracle.repaid.total()) == ({}, 2000)
+    assert not scenario.view.process.dismissed
+
+
+def test_units_that_a_parcel_lacked_are_not_offered_during_a_dispute():
+    history = "manual: submit; edit add paid_by; ship; dispute; poll"
+    [check] = [item for item in order_items(run(history, finish=False).view) if item.kind == "parcel_check"]
+    assert [action.name for action in check.actions if action.when is Condition.PARCEL_LACKED_UNITS] == ["show_order"]

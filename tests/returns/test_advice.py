@@ -15,12 +15,18 @@ from orderwright.domain.process.events import ShopChange
 from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.values import by_line
 from tests.clerk import Clerk, Facts
+from tests.edits.test_edits import TOKEN
 from tests.returns.shop import ReturnsShop
 
 
 class UnrelatedRefund(Facts):
     def is_true(self, action):
         return action.when is Condition.UNRELATED_REFUND
+
+
+class LackedUnits(Facts):
+    def is_true(self, action):
+        return action.when is Condition.PARCEL_LACKED_UNITS
 
 
 def test_an_earlier_refund_is_deducted_from_that_of_a_lost_parcel(lost):
@@ -88,3 +94,13 @@ def test_added_units_that_were_reshipped_are_not_offered_again(stocked):
     assert offered() == [{3: 1}, {3: 1}]
     stocked.do(reship)
     assert offered() == []
+
+
+@pytest.mark.parametrize("earlier", [{"amount": 300}, {"lines": {3: 1}}])
+def test_an_earlier_refund_is_deducted_from_that_of_units_that_a_parcel_lacked(stocked, earlier):
+    stocked.submit()
+    stocked.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=2, amount=600)], payment=TOKEN))
+    stocked.do(c.ShipParcel("o1", parcel=1))
+    stocked.do(c.RefundOrder("o1", **earlier))
+    assert Clerk(stocked, LackedUnits()).work_through("o1") == []
+    assert sum(stocked.amounts("refunds")) == 600
