@@ -6,6 +6,7 @@ A bundle that contains one takes its other components from the same warehouse at
 All other added units are reserved in the backorder queue until the allocation that follows the new risk assessment.
 """
 
+import math
 from collections import Counter
 from collections.abc import Sequence
 
@@ -82,7 +83,8 @@ def parcels_to_repack(view: OrderView, edit: orders.EditRequested) -> tuple[int,
 
 def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Changes:
     """Apply a possible edit to the order, its parcels and the stock."""
-    plan, stream = _plan(view, edit, context), order_stream(view.order_id)
+    plan = _plan(view, edit, context)
+    stream = order_stream(view.order_id)
     renumbered = tuple(item for change in plan.parcels for item in _renumber(view, change, context))
     # `end_plans` gets only the parcels that lose goods, because it replaces their labels.
     smaller = {change.number for change in plan.parcels if change.removed}
@@ -116,7 +118,8 @@ def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -
 
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
     """Return whether the parcel has a label of ours that may include a customs declaration."""
-    parcel, destination = view.fulfillments[change.number], require_placed(view).country
+    parcel = view.fulfillments[change.number]
+    destination = require_placed(view).country
     is_abroad = context.policy.sender_countries.get(change.warehouse, destination) != destination
     is_declared = parcel.details is not None and bool(parcel.details.customs or parcel.details.export_exemption)
     return bool(parcel.tracking) and parcel.followed and (is_abroad or is_declared or parcel.paper_forms > 0)
@@ -130,7 +133,9 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     warehouses = allocation.candidate_warehouses(edited, needed if edit.bundles else (), context)
     remaining = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     available = _available(edited, edit, warehouses, context)
-    released, parcels, reduced = Quantities(), [], []
+    released = Quantities()
+    parcels: list[ParcelChange] = []
+    reduced: list[orders.Assignment] = []
     for assignment in view.order.assignments:
         if (rest := remaining.get(assignment.fulfillment_id)) is None:
             continue
@@ -162,14 +167,17 @@ def _change_parcel(
     available: Quantities,
 ) -> ParcelChange:
     """Keep those of a parcel's `cancelled` units that can serve as `needed` ones. Their successors choose first."""
-    placed, warehouse = require_placed(edited), assignment.warehouse
+    placed = require_placed(edited)
+    warehouse = assignment.warehouse
     origins = editing.origins(placed)
-    free, spare, gained = Counter(by_sku(cancelled)), available.copy(), list[Units]()
+    free = Counter(by_sku(cancelled))
+    spare = available.copy()
+    gained = list[Units]()
     replaced = {origins[item.line] for item in cancelled}
     for item in sorted(as_ordered(placed.bundles, needed), key=lambda item: origins[item.line] not in replaced):
         parts = [replace(part, sku=part.sku or item.sku) for part in component_units(placed.bundles, [(item.line, 1)])]
         recipe = by_sku(parts)
-        useful = max(-(-free[sku] // each) for sku, each in recipe.items())
+        useful = max(math.ceil(free[sku] / each) for sku, each in recipe.items())
         possible = min((free[sku] + spare[warehouse, sku]) // each for sku, each in recipe.items())
         count = min(item.quantity, useful, possible)
         used = Counter({sku: each * count for sku, each in recipe.items()})
@@ -225,7 +233,9 @@ def _backorders(
 
     Any other added line of an allocated order gets a position at the first of `sources`, which are (warehouse, SKU).
     """
-    limits, backorders, unused = by_line(needed), [], Quantities()
+    limits = by_line(needed)
+    backorders: list[orders.Backorder] = []
+    unused = Quantities()
     for backorder in order.backorders:
         units = backorder.units
         quantity = min(units.quantity, limits[units.line])
