@@ -111,6 +111,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     due: datetime | None = None
     packed: tuple[Units, ...] = ()
     ready_for_pickup: bool = False
+    last_ready: ReadyForPickup | None = None
+    ready_units: tuple[Units, ...] = ()
     times_ready: int = 0
     stand_downs: int = 0
     leaving: bool = False
@@ -300,8 +302,8 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
             )
         case ParcelUnpacked():
             return replace(fulfillment, packed=(), repacked=len(fulfillment.checks))
-        case ReadyForPickup(due=due):
-            return replace(fulfillment, ready_for_pickup=True, times_ready=fulfillment.times_ready + 1, due=due)
+        case ReadyForPickup():
+            return _apply_ready(fulfillment, event)
         case StandDownStarted(key=key, ordinal=ordinal, at=at):
             return replace(fulfillment, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
         case PickWithdrawn():
@@ -318,7 +320,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case ShipmentAccepted():
             return _apply_accepted(fulfillment, event)
         case CheckRequested():
-            return replace(fulfillment, checks=(*fulfillment.checks, event))
+            return replace(fulfillment, checks=(*fulfillment.checks, event), ready_units=())
         case ContentsConfirmed():
             return replace(fulfillment, confirmed=len(fulfillment.checks))
         case HandOverStarted(key=key, ordinal=ordinal, at=at):
@@ -382,6 +384,15 @@ def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillme
     )
 
 
+def _apply_ready(fulfillment: Fulfillment, event: ReadyForPickup) -> Fulfillment:
+    """`times_ready` counts the different contents that were ready. `ready_units` holds the last, until a check."""
+    units = fulfillment.units
+    times = fulfillment.times_ready + (units != fulfillment.ready_units)
+    return replace(
+        fulfillment, ready_for_pickup=True, due=event.due, last_ready=event, ready_units=units, times_ready=times
+    )
+
+
 def _apply_renumbered(fulfillment: Fulfillment, event: UnitsRenumbered) -> Fulfillment:
     """Move everything that is known about the units to their new lines."""
     causes = {"shortage", "removal"} if event.were_removed else {"addition"}
@@ -398,7 +409,9 @@ def _apply_renumbered(fulfillment: Fulfillment, event: UnitsRenumbered) -> Fulfi
                 customs.setdefault(new.line, replace(customs[old.line], line=new.line))
         details = replace(details, customs=tuple(customs.values()))
     outdated = fulfillment.outdated or event.outdates_label
-    return replace(fulfillment, units=event.apply_to(fulfillment.units), details=details, outdated=outdated)
+    units = event.apply_to(fulfillment.units)
+    ready_units = event.apply_to(fulfillment.ready_units)
+    return replace(fulfillment, units=units, ready_units=ready_units, details=details, outdated=outdated)
 
 
 def _with_tracking(fulfillment: Fulfillment, tracking: str, carrier: str) -> Fulfillment:

@@ -541,9 +541,9 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
-    """Return the email's ordinal. A parcel that is prepared again gets a new email after each edit."""
+    """Return the email's ordinal. A parcel that is prepared again after an edit changed it gets a new email."""
     applied = sum(edit.status == "applied" for edit in view.order.edits)
-    return ready_email_ordinal(applied if parcel.times_ready > 1 else 0)
+    return ready_email_ordinal(min(applied, max(0, parcel.times_ready - 1)))
 
 
 def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -1,14 +1,16 @@
 """A new price keeps custom steps and a prepared pickup. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
 
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
+from orderwright.domain.order import Service
 from orderwright.domain.process.custom_steps import progress
 from tests.custom_steps.shop import StepShop
-from tests.edits.test_edits import TOTAL, edit, finish, pick_list
+from tests.edits.test_edits import BIG_POT, TOTAL, edit, finish, pick_list
 
 
 @pytest.fixture
@@ -83,3 +85,40 @@ def test_an_order_finishes_after_an_earlier_release_withdrew_a_step_for_a_new_pr
         edit(shop, **new_price(2500))
     assert (shop.statuses(), shop.calls[-1]) == (["done"], "run o1:step:erp:2")
     assert finish(shop) == ("delivered", TOTAL - 500)
+
+
+def ready_emails(shop):
+    return [mail["template"] for mail in shop.ledger("mails")].count("ready_for_pickup")
+
+
+@pytest.mark.parametrize("was_swapped", [False, True])
+def test_a_pickup_stays_ready_with_its_deadline_and_without_another_email(shop, was_swapped):
+    shop.submit(service=Service.PICK_UP, pickup_at="north")
+    shop.ship(outcome=None)
+    if was_swapped:
+        edit(shop, swap=BIG_POT)
+        shop.ship(outcome=None)
+    due = shop.view("o1").fulfillments[1].due
+    shop.advance(days=1)
+    edit(shop, swap=[c.Swap(line=1, sku="cup", amount=700)])
+    parcel = shop.view("o1").fulfillments[1]
+    assert (parcel.ready_for_pickup, parcel.due, ready_emails(shop)) == (True, due, 1 + was_swapped)
+    shop.do(c.MarkCollected("o1"))
+    assert shop.amounts("captures") == [TOTAL - 300]
+
+
+@pytest.mark.parametrize("change", ["hold", "fewer units", "another line"])
+def test_a_pickup_is_prepared_again_after_more_than_a_new_price(shop, change):
+    shop.submit(service=Service.PICK_UP, pickup_at="north")
+    shop.ship(outcome=None)
+    shop.store.clock.advance(timedelta(hours=1))
+    edit(shop, **new_price(2500))
+    if change == "hold":
+        shop.do(c.HoldOrder("o1"))
+        shop.do(c.ReleaseOrder("o1"))
+    elif change == "fewer units":
+        edit(shop, remove={1: 1})
+    else:
+        edit(shop, remove={3: 1}, add=[c.NewLine(sku="pot", quantity=1, amount=2500)])
+    parcel = shop.view("o1").fulfillments[1]
+    assert (parcel.picking, parcel.ready_for_pickup) == (True, False)

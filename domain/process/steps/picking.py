@@ -58,7 +58,8 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     due = context.now + context.policy.pick_within
     start = fulfillments.StartPick(due=due, at=context.now, address=view.order.address)
     if parcel.created and parcel.created.sender in {"person", "customer"}:
-        return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordPick(at=context.now)))
+        listed = fulfillments.RecordPick(at=context.now)
+        return StepResult(changes=on_fulfillment(view, key.part, start, listed, *_still_ready(view, parcel, context)))
     changes = on_fulfillment(view, key.part, start)
     request = outside.PickParcel(
         key=idempotency_key(changes, parcel.open_key),
@@ -73,6 +74,16 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         service_name=parcel.service_name(),
     )
     return external_call(changes, request, parcel.open_since, context)
+
+
+def _still_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> list[fulfillments.ReportReady]:
+    """Return the command that keeps a pickup ready if only an edit stopped it, and its contents are the same."""
+    ready = parcel.last_ready
+    if ready is None or parcel.units != parcel.ready_units:
+        return []
+    was_edited = any(edit.request.at >= ready.at for edit in view.order.edits)
+    was_held = any(hold.at >= ready.at for hold in view.order.all_holds)
+    return [fulfillments.ReportReady(due=ready.due, by="edit", at=context.now)] if was_edited and not was_held else []
 
 
 def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
