@@ -52,3 +52,17 @@ def test_a_custom_step_that_an_edit_repeats_does_not_free_the_reserved_units():
         shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="vase")]))
         assert len(shop.calls) == 4
         assert shop.view("o2").fulfillments == {}
+
+
+def test_an_order_reserves_its_units_again_in_the_command_that_completes_its_custom_step():
+    with closing(StepShop()) as shop:
+        shop.add_step(when=lambda order: order.country == "AT")
+        shop.receive("cup", 3)
+        shop.submit()
+        address = {"name": "Customer", "street": "Street 1", "city": "Vienna", "postal_code": "1010", "country": "AT"}
+        shop.do(c.ChangeAddress("o1", address=address))
+        shop.receive("pot", 1)
+        shop.work()
+        assert shop.stock("pot").available() == 1
+        shop.handler.execute(c.CompleteStep("o1", name="erp"), actor="staff")
+        assert shop.stock("pot").available() == 0
