@@ -9,8 +9,17 @@ from orderwright.application.commands.count_stock import CountHistory
 from orderwright.application.commands.stock_command import StockPlan
 from orderwright.commands import CancelIncomingStock
 from orderwright.domain import stock_count
-from orderwright.domain.order import Order
-from orderwright.domain.process import mark_shipped, scheduling, warehouse_selection
+from orderwright.domain.backorder_queue import BackorderQueue
+from orderwright.domain.order import Order, editing
+from orderwright.domain.process import (
+    capture_amounts,
+    edits,
+    goods_checks,
+    mark_shipped,
+    non_gateway_refunds,
+    scheduling,
+    warehouse_selection,
+)
 from orderwright.domain.process.steps import allocation, departures, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import ACTIONS, Warehouse
@@ -59,6 +68,14 @@ def test_every_action_takes_effect():
         (CountHistory, "_packed_units", lambda *_: 0, "stock"),
         (stock_count, "movements", lambda _event: {}, "stock"),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
+        (BackorderQueue, "gainers", lambda *_: [], "liveness"),
+        (allocation, "_place", lambda *_: None, "overtaken"),
+        (edits, "_spare", lambda _view: 0, "amount: edit"),
+        (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged"),
+        (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer"),
+        (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit"),
+        (goods_checks, "_claims", lambda *_: [], "missing"),
+        (goods_checks, "_is_dismissed", lambda *_, **__: False, "advice"),
     ],
 )
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):
