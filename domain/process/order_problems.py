@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_time, format_units
-from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
@@ -36,7 +36,7 @@ from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_number
 from orderwright.domain.process.surplus import cancelled_surplus, reason_not_to_collect, unbilled_surplus
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money, Units, add_units, by_line, common_units
+from orderwright.domain.values import Money, Units, common_units, subtract_units
 
 
 class Kind(StrEnum):
@@ -372,9 +372,10 @@ def _surplus(view: OrderView) -> Iterator[Item]:
         if number in cancelled_surplus(view):
             action = "Charge for the goods, or take them back with a return."
             actions = [*(way for way in _collect(view) if _can_collect_surplus(view, way)), *actions]
-        key = f"unbilled-{number}"
-        if parcel.sent != _first_sent(parcel):
-            key += f"-{by_line(parcel.sent).total()}"
+        key = goods_checks.unbilled_key(view, number)
+        if not subtract_units(units, goods_checks.added_units(parcel)):
+            action += " They were added late, so if the parcel lacked them, dismiss this item instead."
+            actions.append(replace(_dismiss(view, key), parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS))
         cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
         yield Item(
             kind=Kind.SHIPPED_AFTER_CANCEL,
@@ -399,10 +400,6 @@ def _surplus_recounts(view: OrderView) -> Iterator[Action]:
             by_warehouse[parcel.created.warehouse] += units
     for warehouse, counted in by_warehouse.items():
         yield from goods_checks.recounts(warehouse, counted)
-
-
-def _first_sent(parcel: Fulfillment) -> tuple[Units, ...]:
-    return add_units((), parcel.sent_report.units) if parcel.sent_report else ()
 
 
 def _checks(view: OrderView) -> Iterator[Item]:

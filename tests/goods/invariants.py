@@ -46,11 +46,28 @@ def of_requested_edit(view, edit):
 
 def of_price_change(before, after):
     """A new price must keep the parcels, and raise no question about them."""
-    was_waiting = blocks(before, "allocate")  # the edit repeats the custom step, which may now finish
+    was_waiting = blocks(before, "authorize")  # a higher price repeats the custom step, which may now finish
     if not was_waiting and _waiting_parcels(before) != _waiting_parcels(after):
         yield f"edit: {after.order_id} had {_waiting_parcels(before)}, and now has {_waiting_parcels(after)}"
     if len(_goods_items(after)) > len(_goods_items(before)):
         yield f"edit: a new price of {after.order_id} led to {[item.problem for item in _goods_items(after)]}"
+
+
+def unlisted_stock_errors(model):
+    """Once all boxes and counts are reported, an item must point to each wrong shelf, before the clerk counts it.
+
+    An item about unpaid goods explains only a stock that is too low, because those goods were deducted.
+    """
+    listed = {(*shelf, True) for shelf in model.shop.stock_checks()}
+    for view in model.shop.views().values():
+        for item in _goods_items(view):
+            parcel = view.fulfillments[int(item.key.split("-")[1])]
+            directions = [False] if item.kind is Kind.SHIPPED_AFTER_CANCEL else [False, True]
+            listed.update(product([parcel.created.warehouse], by_sku(parcel.reportable_units()), directions))
+    for shelf in product(WAREHOUSES, SKUS):
+        error = model.stock_error(shelf)
+        if error and (*shelf, error > 0) not in listed:
+            yield f"stock: the records of {shelf} are wrong by {error:+}, and no item says so"
 
 
 def excess_goods(model):

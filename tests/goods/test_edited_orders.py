@@ -6,7 +6,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.actions import ActionName
+from orderwright.domain.process.actions import ActionName, Condition
 from orderwright.domain.process.order_problems import order_items
 from tests.bundles.shop import BundleShop
 from tests.goods.purchase import by_sku
@@ -121,3 +121,11 @@ def test_a_cancelled_parcel_that_leaves_may_still_contain_a_unit_that_was_remove
     shop.do(c.CancelOrder("o1"))
     shop.do(c.ShipParcel("o1", parcel=1))
     assert names(shop, "check-1-1")[0] is ActionName.REPORT_SHIPPED
+
+
+def test_added_units_that_never_left_need_not_come_back(shop):
+    leave_after_an_addition_and_a_cancellation(shop)
+    shop.do(c.CreateReturn("o1", lines={1: 3}, unbilled=True))
+    [dismiss] = [action for action in actions(shop, "unbilled-1") if action.when is Condition.PARCEL_LACKED_UNITS]
+    shop.do(c.DismissItem("o1", item=dismiss.item, note="the jug was not in the box"))
+    assert names(shop, "check-1-2") == [ActionName.DISMISS, ActionName.COUNT_STOCK]

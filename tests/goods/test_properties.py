@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.count_stock import CountHistory
 from orderwright.application.commands.stock_command import StockPlan
-from orderwright.commands import CancelIncomingStock
+from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain import stock_count
 from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.order import Order, editing
@@ -60,13 +60,13 @@ def test_every_action_takes_effect():
             tracking,
             "_since_purchase",
             lambda shipment: shipment.tracker or objects.Tracker(status="unknown"),
-            "outcome",
+            "missing",
         ),
         (allocation, "request_check", lambda *_: (), "missing"),
         (allocation, "_outdate_label", lambda *_: (), "K41"),
         (allocation, "end_plans", lambda *_: (), "twice"),
         (CountHistory, "_packed_units", lambda *_: 0, "stock"),
-        (stock_count, "movements", lambda _event: {}, "stock"),
+        (stock_count, "movements", lambda _event: Counter(), "stock"),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
         (BackorderQueue, "gainers", lambda *_: [], "liveness"),
         (allocation, "_place", lambda *_: None, "overtaken"),
@@ -75,7 +75,7 @@ def test_every_action_takes_effect():
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer"),
         (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit"),
         (goods_checks, "_claims", lambda *_: [], "missing"),
-        (goods_checks, "_is_dismissed", lambda *_, **__: False, "advice"),
+        (DismissItem, "decide", lambda *_: (), "advice"),
     ],
 )
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected):

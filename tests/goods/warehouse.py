@@ -661,6 +661,7 @@ class Warehouse:
         while self.count_sheets:
             self.enter_count()
         self.require(invariants.after_action(self))
+        self.require(invariants.unlisted_stock_errors(self))
 
     def _finish_orders(self):
         """Follow all advice, and carefully ship what is still wanted. None of that may send goods twice."""
