@@ -266,8 +266,7 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
             f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
             "receive the stock first, or choose other goods"
         )
-    edited = edits.as_edited(view, edit, edit.at)
-    if edit.lines and (step := progress.unrepeatable_step(edited)):
+    if edit.lines and (step := progress.unrepeatable_step(view)):
         raise CommandRefused(
             f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
             "separate order for what the edit adds"

@@ -48,7 +48,7 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     assert edit is not None  # noqa: S101 - the caller checks it
     if not editing.is_possible(view.order, edit, view.handed_over()):
         return "too_late"
-    if edit.lines and unrepeatable_step(as_edited(view, edit, edit.at)):
+    if edit.lines and unrepeatable_step(view):
         return "too_late"
     due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
     if not due:

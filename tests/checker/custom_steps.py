@@ -74,7 +74,6 @@ class _Order:
     def __init__(self, order_id: str) -> None:
         self.model, self.steps = OrderModel(order_id), StepModel()
         self.addresses = 0
-        self.submitted_total: Row = {}
         self.split_off: list[Row] = []
         self.departed: set[int] = set()
 
@@ -83,8 +82,6 @@ class _Order:
         self.steps.apply(event)
         if event.category == "order":
             self.split_off = event.data["units"] if event.type == "AssignmentReduced" else []
-        if event.type == "OrderPlaced":
-            self.submitted_total = event.data["total"]
         self.addresses += event.type == "ShippingAddressChanged"
         if event.type in _DEPARTURES and (parcel := self.model.parcel_of(event)).kind != "digital":
             self.departed.add(parcel.number)
@@ -131,19 +128,18 @@ class _Order:
         return parcel.fulfillment_id not in self.model.captured and parcel.settled is None
 
     def _is_outdated(self, step: Row, run: StepRun, parcel: int) -> bool:
-        """Return whether the run was for another destination, fewer goods or a lower total, and can still be repeated."""
+        """Return whether the run was for another destination or fewer goods, and can still be repeated."""
         model, started = self.model, run.started or {}
         has_left = parcel in self.departed if parcel else bool(self.departed and step.get("has_undo"))
         if has_left or not model.ordered - model.cancelled - model.shipped():
             return False
         units = by_line(model.parcels[parcel].units) if parcel else model.ordered - model.cancelled
         received = by_line(started.get("units", []))
-        costs_more = model.placed["total"]["amount"] > started.get("total", self.submitted_total)["amount"]
+        added = self._goods(units) - self._goods(received) if parcel else units - received
         return bool(
             started["country"] != model.placed["country"]
             or (step.get("personal_data") and started["address"] != self.addresses)
-            or self._goods(units) - self._goods(received)
-            or (step["before"] == "authorize" and costs_more and units - received)
+            or added
         )
 
     def _goods(self, units: Counter[int]) -> Counter[tuple[int, str]]:

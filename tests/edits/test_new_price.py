@@ -1,4 +1,4 @@
-"""A new price keeps custom steps and a prepared pickup. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
+"""A new price keeps a parcel's custom steps and a prepared pickup. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
 
 from contextlib import closing
 from datetime import timedelta
@@ -29,22 +29,21 @@ def new_price(amount, line=2):
 @pytest.mark.parametrize("before", ["authorize", "allocate", "dispatch"])
 @pytest.mark.parametrize("amount", [2500, 3500])
 @pytest.mark.parametrize("is_done", [True, False])
-def test_a_new_price_repeats_only_a_step_that_decides_about_the_total(shop, before, amount, is_done):
+def test_a_new_price_repeats_the_steps_of_the_order_but_not_those_of_its_parcel(shop, before, amount, is_done):
     shop.add_step("erp", before, result=StepResult.done() if is_done else StepResult.pending())
     shop.submit()
     edit(shop, **new_price(amount))
-    is_repeated = before == "authorize" and (amount > 3000 or not is_done)
+    is_repeated = before != "dispatch"
     assert [call.split()[0] for call in shop.calls] == (["run", "undo", "run"] if is_repeated else ["run"])
     shop.do(c.CompleteStep("o1", name="erp", step_key=shop.calls[-1].split()[1]))
     assert (pick_list(shop), finish(shop)[0]) == ({1: {"cup": 3, "pot": 1}}, "delivered")
 
 
-def test_an_approval_covers_every_price_up_to_the_total_that_it_received(shop):
-    shop.add_step("credit", "authorize", result=StepResult.done())
+def test_an_export_receives_the_new_total(shop):
+    shop.add_step("erp", "allocate", result=StepResult.done())
     shop.submit()
-    for line, amount in enumerate([3500, 2000, 3000], 2):
-        edit(shop, **new_price(amount, line))
-    assert (len(shop.calls), shop.orders["run"].total) == (3, TOTAL + 500)
+    edit(shop, **new_price(2500))
+    assert shop.orders["run"].total == TOTAL - 500
 
 
 def test_a_step_is_repeated_for_the_same_sku_on_a_line_without_the_personalization(shop):
@@ -54,25 +53,18 @@ def test_a_step_is_repeated_for_the_same_sku_on_a_line_without_the_personalizati
     assert [call.split()[0] for call in shop.calls] == ["run", "undo", "run"]
 
 
-@pytest.mark.parametrize("before", ["authorize", "allocate"])
-def test_a_shipment_rules_out_only_a_new_price_that_would_repeat_a_step(shop, before):
-    shop.add_step("erp", before, result=StepResult.done())
+def test_a_shipment_rules_out_a_new_price_that_would_repeat_a_step(shop):
+    shop.add_step("erp", "allocate", result=StepResult.done())
     shop.submit()
     shop.ship(lines={1: 3})
-    edit(shop, **new_price(2500))
-    if before == "authorize":
-        with pytest.raises(CommandRefused, match="the step erp would have to be undone"):
-            edit(shop, **new_price(3500, line=3))
-    else:
-        edit(shop, **new_price(3500, line=3))
-    assert {item.status for item in shop.view("o1").order.edits} == {"applied"}
-    assert (len(shop.calls), finish(shop)[0]) == (1, "delivered")
+    with pytest.raises(CommandRefused, match="the step erp would have to be undone"):
+        edit(shop, **new_price(2500))
 
 
 @pytest.mark.parametrize("last_call", ["undo", "run"])
 def test_an_order_finishes_after_an_earlier_release_withdrew_a_step_for_a_new_price(shop, monkeypatch, last_call):
     """Version 0.3.0 compared line numbers. The upgrade interrupts the undo or the second run."""
-    shop.add_step("erp", result=StepResult.done())
+    shop.add_step("erp", "dispatch", result=StepResult.done())
     shop.submit()
     with monkeypatch.context() as earlier:
         earlier.setattr(progress, "origins", lambda placed: {line.number: line.number for line in placed.lines})
@@ -83,7 +75,7 @@ def test_an_order_finishes_after_an_earlier_release_withdrew_a_step_for_a_new_pr
 
         shop.replies[last_call] = [upgrade]
         edit(shop, **new_price(2500))
-    assert (shop.statuses(), shop.calls[-1]) == (["done"], "run o1:step:erp:2")
+    assert (shop.statuses(), shop.calls[-1]) == (["done"], "run o1+1:step:erp:2")
     assert finish(shop) == ("delivered", TOTAL - 500)
 
 

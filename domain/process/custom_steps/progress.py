@@ -1,13 +1,14 @@
 """Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from orderwright.domain.custom_steps.events import WithdrawalCause
 from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Point
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order.editing import origins
+from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.process.jobs import Step
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
@@ -136,11 +137,11 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
     return subtract_units(ordered, view.order.cancelled) if view.order.cancelled else tuple(ordered)
 
 
-def unrepeatable_step(edited: OrderView) -> str:
-    """Return the name of a step that does not cover the edited order, if shipped goods rule out its undo."""
-    undoable = (task for task in tasks(edited) if task.step.has_undo and not task.parcel)
-    names = [task.step.name for task in undoable if task.run.status != "skipped" and +_changes(edited, task)]
-    return names[0] if names and _has_shipped_goods(edited) else ""
+def unrepeatable_step(view: OrderView) -> str:
+    """Return the name of a started step that could not cover more goods, since shipped goods rule out its undo."""
+    undoable = (task for task in tasks(view) if task.step.has_undo and not task.parcel and task.run.started)
+    names = [task.step.name for task in undoable if task.run.status != "skipped"]
+    return names[0] if names and _has_shipped_goods(view) else ""
 
 
 def _has_left(view: OrderView, parcel: int) -> bool:
@@ -148,10 +149,9 @@ def _has_left(view: OrderView, parcel: int) -> bool:
 
 
 def _is_outdated(view: OrderView, task: Task) -> bool:
-    """Return whether the step decides about another destination, other goods or another total than it received.
+    """Return whether the step decides about another destination or other goods than it received.
 
-    A step that is done or only waits stays valid for fewer units or a lower total.
-    No step is undone for goods that have shipped.
+    A step that is done or only waits stays valid if units are only removed. No step is undone for goods that have shipped.
     """
     order, step, started = view.order, task.step, task.run.started
     if started is None or order.placed is None or task.run.status == "skipped" or not view.has_unshipped_goods():
@@ -160,32 +160,27 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
         return False
     if started.country != order.placed.country or (step.personal_data and started.address != order.address):
         return True
-    changes = _changes(view, task)
-    if task.run.status == "done" or not started.calls:
-        return bool(+changes)
-    return any(changes.values())
-
-
-def _changes(view: OrderView, task: Task) -> Counter[tuple[int, str] | str]:
-    """Return how the quantities have changed since the run started, and for a step before `authorize`, the total.
-
-    Units count by submitted line and SKU, because a new price moves the same goods to another line.
-    """
-    placed = view.order.placed
-    started = task.run.started
     units = units_of(view, task.parcel)
-    changes = Counter[tuple[int, str] | str]()
-    if placed is None or started is None or units == started.units:
-        return changes
-    origin = origins(placed)
+    if units == started.units:
+        return False
+    current = _goods(order.placed, task, units)
+    received = _goods(order.placed, task, started.units)
+    if task.run.status == "done" or not started.calls:
+        return bool(current - received)
+    return current != received
+
+
+def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[int, str]]:
+    """Count the units by line and SKU.
+
+    A new price moves the same goods to another line. A step of the order, such as an export, must learn of that. A
+    parcel's step works on the goods, so it counts them by their submitted line.
+    """
+    submitted = origins(placed) if task.parcel else {}
+    goods = Counter[tuple[int, str]]()
     for item in units:
-        changes[origin[item.line], item.sku] += item.quantity
-    for item in started.units:
-        changes[origin[item.line], item.sku] -= item.quantity
-    if task.step.before == "authorize" and subtract_units(units, started.units):
-        received = started.total or (view.order.original or placed).total
-        changes["total"] = placed.total.amount - received.amount
-    return changes
+        goods[submitted.get(item.line, item.line), item.sku] += item.quantity
+    return goods
 
 
 def _has_shipped_goods(view: OrderView) -> bool:

@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 from msgspec import structs
+from tests.goods.editing_warehouse import EditingWarehouse
+from tests.goods.supplied_warehouse import CountingWarehouse
 
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
@@ -20,8 +22,6 @@ from orderwright.domain.order import OrderPlaced
 from orderwright.domain.reconciliation.transfers import TransferReconciler
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.serialization.codec import decode
-from tests.goods.editing_warehouse import EditingWarehouse
-from tests.goods.supplied_warehouse import CountingWarehouse
 from tests.returns.shop import ReturnsShop
 
 HISTORIES = json.loads(Path(__file__).with_name("wrong_histories.json").read_text(encoding="utf-8"))
