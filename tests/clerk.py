@@ -90,10 +90,16 @@ class Clerk:
             self.facts.prepare(item, action)
             self._execute(order_id, action)
             item = self.items(order_id).get(item.key)
-            if item and action.then_dismiss and not self._corrections(item, tried):
+            if item and action.then_dismiss and not self._has_more_to_do(item, action, tried):
                 self._execute(order_id, Action(ActionName.DISMISS, order_id, item=item.key))
                 item = self.items(order_id).get(item.key)
         return True
+
+    def _has_more_to_do(self, item, done, tried):
+        """A stock correction ends an item only if no other condition holds, such as that the parcel has left."""
+        if not done.warehouse:
+            return bool(self._corrections(item, tried))
+        return any(action.when and action not in tried and self.facts.is_true(action) for action in item.actions)
 
     def _corrections(self, item, tried):
         """Return the remaining stock corrections, which all apply."""

@@ -38,6 +38,7 @@ def _run_seeds(seeds, jobs):
             if violations:
                 failed += 1
                 print_line(f"seed {seed}: {violations[0]}")
+                sys.stdout.flush()
     print_line("Took effect: " + ", ".join(f"{name} {count}" for name, count in sorted(effects.items())))
     print_line(f"{len(seeds) - failed} seeds passed, {failed} failed")
     return 1 if failed else 0
