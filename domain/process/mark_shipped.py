@@ -70,10 +70,11 @@ def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> 
     parcel = view.fulfillments[number]
     origins = editing.origins(require_placed(view))
     contents = () if parcel.stood_down else parcel.units
+    claimed = units_of(view, view.returns.claimed(number))  # staff have found that the box lacked these
     for known, across_origins in ((contents, False), (parcel.reportable_units(), True)):
         replaced = common_units(view.order.edited_out, subtract_units(units, known))
         before, current = editing.pair_by_sku(
-            origins, replaced, subtract_units(known, units), across_origins=across_origins
+            origins, replaced, subtract_units(known, [*units, *claimed]), across_origins=across_origins
         )
         units = add_units(subtract_units(units, before), current) if before else units
     return units

@@ -124,8 +124,11 @@ class Purchase:
         if status == "applied":
             self.lines |= edit.added
             self.may_cancel += edit.removed
-            self.approved += edit.due
-            self.paid_for_edits += edit.due
+            surcharge = view.payment.surcharges.get(edit.number)  # a cancellation in between can lower it
+            charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
+            paid = edit.due if edit.is_cash else min(edit.due, charged)
+            self.approved += paid
+            self.paid_for_edits += paid
         for part in view.order.placed.lines:
             if part.number not in self.lines and part.number not in self.components:
                 bundle = self.lines[part.bundle]

@@ -129,3 +129,13 @@ def test_added_units_that_never_left_need_not_come_back(shop):
     [dismiss] = [action for action in actions(shop, "unbilled-1") if action.when is Condition.PARCEL_LACKED_UNITS]
     shop.do(c.DismissItem("o1", item=dismiss.item, note="the jug was not in the box"))
     assert names(shop, "check-1-2") == [ActionName.DISMISS, ActionName.COUNT_STOCK]
+
+
+def test_a_removed_unit_does_not_count_as_an_added_one_that_was_refunded(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=0)]))
+    shop.do(c.EditOrder("o1", remove={1: 1}))
+    shop.do(c.ShipParcel("o1"))
+    shop.do(c.ResolveParcel("o1", problem="lost", lines={3: 1}, resolution="refund"))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    assert "unbilled-1" in shop.items()

@@ -708,7 +708,7 @@ class Warehouse:
         if not item.is_unbilled():
             return item.outstanding()
         sent = by_line(units for box in self.boxes if box.left and box.order_id == view.order_id for units in box.units)
-        charged = shipped_units(view) & sent
+        charged = shipped_units(view) - sum(map(view.returns.claimed, view.fulfillments), Counter())
         back = [other.received() for other in view.returns.by_number.values() if other.is_unbilled()]
         return item.outstanding() & (sent - charged - sum(back, Counter()))
 
