@@ -110,7 +110,7 @@ _BY_FIELD_NAME: dict[str, _Converter] = {
     **dict.fromkeys(("order_id", "fulfillment_id", "capture_id", "stood_down", "sku"), decode_id),
     **dict.fromkeys(("paid_order_id", "replacement_id"), decode_id),
     **dict.fromkeys(("token", "payment_token"), _redact),
-    **dict.fromkeys(("person", "note"), _redact_unencrypted),
+    **dict.fromkeys(("person", "note", "paid_by_note"), _redact_unencrypted),
 }
 
 

@@ -32,7 +32,7 @@ def test_every_event_has_a_docstring_for_the_event_reference():
 
 
 def test_personal_data_is_in_the_fields_that_encryption_and_redaction_look_for():
-    personal = {"note": Note, "person": Sealed}
+    personal = {"note": Note, "paid_by_note": Note, "person": Sealed}
     for name, event in EVENT_TYPES.items():
         for field in fields(event):
             if field.name in personal or Sealed in (field.type, *get_args(field.type)):

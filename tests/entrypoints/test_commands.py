@@ -73,14 +73,14 @@ def stored(shop):
 
 
 def comparable_events(shop, order_id, after):
-    """Return an order's new events without the actor, the time, the order ID, its tracking number and ciphertext."""
+    """Return an order's new events without the actor, the time, the order ID, its digests, tracking number and ciphertext."""
     rows = shop.store.read_orders([order_id])
     tracking = next((row.event.tracking for row in rows if getattr(row.event, "tracking", "")), "TRACKING")
     events = [row.event for row in rows if row.position > after]
     return [
         (
             type(event),
-            repr(asdict(event) | dict.fromkeys(("by", "at", "person")))
+            repr(asdict(event) | dict.fromkeys(("by", "at", "person", "request_digest")))
             .replace(order_id, "ID")
             .replace(tracking, "TRACKING"),
         )

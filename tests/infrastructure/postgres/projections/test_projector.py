@@ -249,7 +249,7 @@ def test_orders_are_listed_newest_first_and_page_by_page(database: str) -> None:
 HAS_MUG = """EXISTS (
     SELECT FROM events e CROSS JOIN jsonb_array_elements(e.data -> 'lines') AS line
     WHERE e.position = s.placed_position AND line ->> 'sku' = 'mug')"""
-STUCK = "(stage = 'held' OR payment = 'unpaid' AND outcome IS NULL)"
+STUCK = "(holds <> '{}' OR payment = 'unpaid') AND outcome IS NULL"
 
 
 @pytest.mark.parametrize(
