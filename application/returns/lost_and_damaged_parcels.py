@@ -10,6 +10,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
+from orderwright.domain.process.goods_checks import added_units
 from orderwright.domain.process.returns import eligibility, restocking
 from orderwright.domain.process.steps.context import Changes, on_box, on_returns
 from orderwright.domain.returns import ParcelProblem
@@ -85,6 +86,8 @@ class ResolveParcel(SettlingCommand):
         whole_parcel = by_line(claim.units) == eligibility.unclaimed_units(view, number)
         if self.lines and any(eligibility.unclaimed_units(view, n) for n in view.same_box(number) if n != number):
             whole_parcel = False  # the claim names only a part of the box
+        if self.lines and by_line(claim.units) <= by_line(added_units(view.fulfillments[number])):
+            whole_parcel = False  # the box may have arrived with the goods that it had before an edit
         if whole_parcel and problem is not ParcelProblem.DAMAGED:  # ends the tracking
             fate: fulfillments.Fate = "lost" if problem is ParcelProblem.LOST else "returned"
             changes = on_box(view, number, fulfillments.RecordUndelivered(fate=fate, at=context.now)) + changes

@@ -223,8 +223,9 @@ def _claims(view: OrderView, check: Check) -> list[Action]:
     """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
     claimed = view.returns.claimed(check.parcel)
     parcel = view.fulfillments[check.parcel]
-    charged = common_units(check.request.units, parcel.units) if parcel.handed_over else ()
-    units = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
+    charged = common_units(added_units(parcel), parcel.units) if parcel.handed_over else ()
+    unclaimed = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
+    units = common_units(check.request.units, unclaimed)
     if not units:
         return []
     reship = Action(

@@ -212,12 +212,7 @@ def _outcomes(model, view):
     delivered = {box.tracking for box in model.boxes if box.delivered}
     for number, parcel in view.fulfillments.items():
         is_tracked = parcel.handed_over and parcel.followed and parcel.created.warehouse
-        is_claimed = parcel.units and by_line(parcel.units) <= view.returns.claimed(
-            number
-        )  # the box lacked all that was planned
-        if not is_claimed and (
-            parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered))
-        ):
+        if parcel.undelivered or (is_tracked and parcel.delivered != (parcel.tracking in delivered)):
             yield f"outcome: parcel {number} of {view.order_id} is recorded as {parcel.undelivered or parcel.delivered}"
     row = fold_order(sorted(model.shop.store.read_orders([view.order_id]), key=lambda recorded: recorded.position))
     shipped = by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)

@@ -139,3 +139,23 @@ def test_a_removed_unit_does_not_count_as_an_added_one_that_was_refunded(shop):
     shop.do(c.ResolveParcel("o1", problem="lost", lines={3: 1}, resolution="refund"))
     shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
     assert "unbilled-1" in shop.items()
+
+
+def test_a_claim_for_added_units_does_not_record_the_box_as_lost(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="jug", quantity=1, amount=0)]))
+    shop.do(c.EditOrder("o1", remove=ALL))
+    shop.do(c.ShipParcel("o1"))
+    shop.do(c.ResolveParcel("o1", problem="lost", lines={3: 1}, resolution="refund"))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    assert "unbilled-1" in shop.items()
+
+
+def test_a_count_between_a_write_off_and_the_shipment_of_its_units_puts_the_stock_in_question(shop):
+    shop.submit()
+    shop.do(c.AdjustStock("north", "pot", -1, reason="count"))
+    shop.do(c.HoldOrder("o1"))
+    shop.do(c.CountStock("north", "pot", 1, packed_included=True))
+    shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+    offered = [action for item in order_items(shop.view("o1")) for action in item.actions]
+    assert [action.sku for action in offered if action.name is ActionName.COUNT_STOCK] == ["pot"]

@@ -148,8 +148,13 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
     found = common_units(units, subtract_units(parcel.missing, parcel.intact + parcel.sent))
     changes: Changes = ()
     undeducted: list[Units] = []
+    written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=context.now)
+    recounted = set()
     for sku, quantity in sorted(by_sku(units).items()):
         stream = stock_stream(parcel.created.warehouse if parcel.created else "", sku)
+        counted_at = context.stock[stream].counted_at
+        if counted_at and counted_at > written_off_at:
+            recounted.add(sku)
         reason = f"written off, but shipped in {decode_id(parcel_id)}"
         reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
         changes += on_stock(context, stream, reversal)
@@ -157,9 +162,10 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
             allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted)
             changes += on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id))
         undeducted += take_sku(units, sku, quantity - deducted)
-    # Only an open check shows that nobody has corrected the stock since. Unbilled units are listed anyway.
+    # Only an open check without a later count shows that nobody has corrected the stock. Unbilled units are listed anyway.
     replacing = common_units(subtract_units(units, found), open_units(view.order, view.handed_over() | {parcel_id}))
-    doubtful = (*subtract_units(found, questioned_units(view, number, "shortage")), *replacing)
+    uncorrected = [item for item in questioned_units(view, number, "shortage") if item.sku not in recounted]
+    doubtful = (*subtract_units(found, uncorrected), *replacing)
     changes += request_check(view, number, "undeducted", undeducted, context)
     return changes + request_check(view, number, "deduction", subtract_units(doubtful, undeducted), context)
 
