@@ -7,7 +7,7 @@ from orderwright.domain import order as orders
 from orderwright.domain.bundles import loose_components, require_whole, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import editing
-from orderwright.domain.process.goods_checks import questioned_units
+from orderwright.domain.process.goods_checks import added_units, questioned_units
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.returns.eligibility import units_of
@@ -104,14 +104,12 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
 
 
-def _removed_alone(view: OrderView, number: int) -> tuple[Units, ...]:
+def _removed_alone(view: OrderView, number: int) -> list[Units]:
     """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
-    parcel = view.fulfillments[number]
-    bundles = require_placed(view).bundles
-    added = {item.line for check in parcel.checks if check.cause == "addition" for item in check.units}
-    completed = {line for bundle in bundles if not added.isdisjoint(bundle.numbers()) for line in bundle.numbers()}
-    loose = loose_components(bundles, parcel.removed)
-    return common_units(parcel.removed, [*loose, *(item for item in parcel.removed if item.line in completed)])
+    parcel, bundles = view.fulfillments[number], require_placed(view).bundles
+    changed = {item.line for item in (*added_units(parcel), *loose_components(bundles, parcel.removed))}
+    lines = {line for bundle in bundles if not changed.isdisjoint(bundle.numbers()) for line in bundle.numbers()}
+    return [item for item in parcel.removed if item.line in lines]
 
 
 def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
@@ -121,12 +119,11 @@ def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) ->
     stay recorded as shipped, and a check asks a person to reship or refund them.
     """
     parcel = view.fulfillments[number]
-    added = [item for check in parcel.checks if check.cause == "addition" for item in check.units]
     is_answer = parcel.has_left() and questioned_units(view, number, "shortage", "removal")
     omitted = subtract_units(parcel.shipped_units(), units)
     if not is_answer:
         omitted = common_units(omitted, rest_of_bundles(require_placed(view).bundles, units))
-    return common_units(omitted, added) if units else ()
+    return common_units(omitted, added_units(parcel)) if units else ()
 
 
 def _name_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:

@@ -46,8 +46,9 @@ def of_requested_edit(view, edit):
 
 def of_price_change(before, after):
     """A new price must keep the parcels, and raise no question about them."""
-    was_waiting = blocks(before, "allocate")  # the edit repeats the custom step, which may now finish
-    if not was_waiting and _waiting_parcels(before) != _waiting_parcels(after):
+    if blocks(before, "allocate"):
+        return  # the edit repeats the custom step, which may now finish and let the order allocate more
+    if _waiting_parcels(before) != _waiting_parcels(after):
         yield f"edit: {after.order_id} had {_waiting_parcels(before)}, and now has {_waiting_parcels(after)}"
     if len(_goods_items(after)) > len(_goods_items(before)):
         yield f"edit: a new price of {after.order_id} led to {[item.problem for item in _goods_items(after)]}"

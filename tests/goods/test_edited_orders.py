@@ -8,7 +8,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.actions import ActionName, Condition
 from orderwright.domain.process.order_problems import order_items
-from tests.bundles.shop import BundleShop
+from tests.bundles.shop import BundleShop, sets
 from tests.goods.purchase import by_sku
 
 ALL = {1: 3, 2: 1}
@@ -159,3 +159,12 @@ def test_a_count_between_a_write_off_and_the_shipment_of_its_units_puts_the_stoc
     shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
     offered = [action for item in order_items(shop.view("o1")) for action in item.actions]
     assert [action.sku for action in offered if action.name is ActionName.COUNT_STOCK] == ["pot"]
+
+
+def test_a_box_can_hold_the_rest_of_a_bundle_after_two_edits_have_split_bundles(shop):
+    shop.fill(pot=1)
+    shop.order(sets(2))
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", quantity=1)]))
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="cup", quantity=1)]))
+    shop.do(c.ShipParcel("o1", parcel=1, lines={2: 1, 3: 1, 4: 1, 5: 1}))
+    assert "unbilled-1" in shop.items()
