@@ -39,6 +39,9 @@ def compare(
             return None
         here, there = "not compared", f"a payment in the unknown currency {actual.currency}"
         return Difference(kind="unknown here", order_id=decode_id(order_id), subject=reference, here=here, there=there)
+    waiting = [item.reference for item in payment.unsettled_surcharges() if not item.open]
+    if reference in waiting and actual.capturable and not actual.captured:
+        return None  # the authorized payment of an edit is captured once the order's hold ends
     if reference in payment.references():
         recorded = (payment.captured_on(reference), payment.refunded_on(reference))
         kind, here = _mismatch(actual, payment, recorded), _describe(actual.currency, *recorded)

@@ -41,6 +41,11 @@ def open_shop():
         yield open_shop
 
 
+def differences(shop):
+    listing, bindings = shop.router.payments.listing, shop.router.payments._client.installation.bindings
+    return list(ProviderReconciler(shop.store, bindings, listing, grace_period=timedelta(0)).compare())
+
+
 def add_lid(shop, payment=None):
     shop.do(c.EditOrder("o1", add=LID, payment=payment))
     return outcome(shop)
@@ -56,8 +61,7 @@ def finish(shop):
     shop.ship()
     assert (bool(shop.view("o1").order.closed), shop.holds(), shop.dead_letters()) == (True, [], {})
     assert not any(intent["amount_capturable"] for intent in shop.stripe.all("payment_intent"))
-    listing, bindings = shop.router.payments.listing, shop.router.payments._client.installation.bindings
-    assert list(ProviderReconciler(shop.store, bindings, listing, grace_period=timedelta(0)).compare()) == []
+    assert differences(shop) == []
     return [charge["amount_captured"] - charge["amount_refunded"] for charge in shop.stripe.all("charge")]
 
 
@@ -176,6 +180,7 @@ def test_during_a_fraud_hold_a_checkout_payment_is_recorded_but_not_captured(ope
     shop.do(c.HoldOrder("o1", reason="HIGH_RISK_OF_FRAUD"))
     add_lid(shop, shop.token(kind, 700))
     assert shop.view("o1").payment.surcharges[1].status == status
+    assert differences(shop) == []
     shop.do(c.ReleaseOrder("o1"))
     assert finish(shop) == [TOTAL, 700]
 

@@ -100,19 +100,13 @@ class Oracle:
                 cover -= loss.amount
         assert self.due(parcels) <= cover, f"release: goods worth {self.due(parcels)} against {cover}"
 
-    def check_ledger(self, payment, waiting_token=""):
-        """Compare the records. `waiting_token` pays for an edit that waits for a hold, and is recorded with that edit."""
-        sessions = {session["id"]: session["payment_intent"] for session in self.account.all("checkout.session")}
-        waiting = {sessions.get(waiting_token, waiting_token)} - {*payment.references()}
+    def check_ledger(self, payment):
         for intent, captured in self.captures().items():
-            if intent in waiting:
-                continue
             refunded = sum(refund["amount"] for refund in self._refunds() if refund["payment_intent"] == intent)
             ours = payment.captured_on(intent), payment.refunded_on(intent)
             assert ours == (captured, refunded), f"ledger: captured and refunded {ours}, not {captured, refunded}"
         lost = {"lost": True, "won": False, "prevented": True}
-        disputes = [item for item in self.account.all("dispute") if item["payment_intent"] not in waiting]
-        theirs = {item["id"]: (item["amount"], lost.get(item["status"])) for item in disputes}
+        theirs = {item["id"]: (item["amount"], lost.get(item["status"])) for item in self.account.all("dispute")}
         ours = {reference: (item.amount.amount, item.lost) for reference, item in payment.disputes.items()}
         assert ours == theirs, f"ledger: disputes {list(ours.values())}, not {list(theirs.values())}"
 

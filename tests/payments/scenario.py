@@ -373,8 +373,7 @@ class Scenario:
                 self.oracle.check_closed_order()
         dead = [(run.key.step.value, run.last_error) for run in self.store.runs() if run.state == "dead"]
         assert all(step == "refund" for step, _ in dead), f"dead letter: {dead}"
-        edit = self.view.order.editing if self.view.order.holds else None
-        self.oracle.check_ledger(self.view.payment, self.edit_token if edit else "")
+        self.oracle.check_ledger(self.view.payment)
         self.oracle.check_open_order(self._items(), closed=self.view.order.closed)
 
     def _act(self, action):
