@@ -552,6 +552,7 @@ class LostCalls(Struct, frozen=True, kw_only=True):
     - `unverifiable`: the services that may have executed calls that they can no longer report.
     - `manual_labels`: staff buy the labels, at least at one warehouse, so the carrier shows no evidence.
     - `picked_by`: by parcel number, the `service_name` of each warehouse service that knows a lost pick request.
+    - `picking`: the numbers of the parcels that a warehouse service is still picking.
     """
 
     restored_at: datetime
@@ -561,6 +562,7 @@ class LostCalls(Struct, frozen=True, kw_only=True):
     unverifiable: tuple[str, ...] = ()
     manual_labels: bool = False
     picked_by: dict[int, tuple[str, ...]] = {}
+    picking: tuple[int, ...] = ()
 
 
 PaymentRequest = AuthorizePayment | CapturePayment | VoidPayment | RefundPayment

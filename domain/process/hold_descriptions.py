@@ -14,7 +14,7 @@ from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFI
 from orderwright.domain.process import fraud_alerts
 from orderwright.domain.process.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.capture_amounts import value_ordered, value_remaining
-from orderwright.domain.process.lost_shipments import exceeds_lost_capture, unrecorded_parcels
+from orderwright.domain.process.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.payment_balance import balance
 from orderwright.domain.process.payment_forecast import funding, to_charge, to_refund
@@ -158,30 +158,29 @@ def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advi
     return f"{warning} Cancel only the goods that must not ship, then release this hold.", (release,)
 
 
-def _recovery_advice(view: OrderView, release: Action) -> Advice:
+def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR0911 - one case per state
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
     if paid_edit := _lost_paid_edit(view):
         return _lost_edit_advice(view, paid_edit, release)
-    if numbers := unrecorded_parcels(view):
-        if numbers[0] in view.fulfillments and any(exceeds_lost_capture(view, number) for number in numbers):
-            action = (
-                f"Parcel {numbers[0]} has shipped, but less was captured than the parcels are now worth. Report the "
-                "units that left, or repeat a lost cancellation of the others. Then release the order."
-            )
-            return action, (_report(view, numbers[0]),)
+    numbers = unrecorded_parcels(view)
+    if numbers and have_all_goods_left(view):
         action = (
             f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
-            "backup, then release the order. That records the parcel as shipped, with all the units that it then "
-            "contains."
+            "backup, then release the order. All its goods were captured, so that records them as shipped."
         )
         return action, (release, repeat_edit)
     due = to_charge(view, value_remaining(view).amount)
-    effect = f"Releasing it ships the remaining goods and charges {_format(view, due) if due else 'nothing more'}."
+    charge = _format(view, due) if due else "nothing more"
+    if not view.has_unshipped_goods():
+        return f"Nothing is left to ship or cancel, so release the order. That charges {charge}.", (release,)
+    effect = f"Releasing it ships the remaining goods and charges {charge}."
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):
         action = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
         return action, (Action(ActionName.SHOW_ORDER, view.order_id),)
+    if numbers:
+        return _report_advice(view, numbers, unshipped, release)
     # A report comes before a cancellation, which would refund the goods that have left.
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
@@ -192,6 +191,24 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:
         return action, (*reports, cancel, release)
     action = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
     return action, (release, repeat_edit, *reports, cancel)
+
+
+def _report_advice(view: OrderView, lost: list[int], unshipped: list[int], release: Action) -> Advice:
+    action = (
+        f"The providers show a shipment as parcel {' and '.join(map(str, lost))}, but not its contents, and the numbers "
+        "may differ now. Repeat any lost edit or cancellation. Then report each shipment separately, with its units and "
+        "tracking number, on the parcel that has those units now. If a warehouse is still picking one, wait until it leaves."
+    )
+    repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
+    withdrawn = [number for number, parcel in view.fulfillments.items() if number in lost and parcel.stood_down]
+    actions = (*_reports_if_left(view, unshipped + withdrawn), repeat_edit)
+    if not view.order.to_plan():
+        return action, actions
+    action += (
+        " If any of those units is in no parcel, first repeat its stock delivery and release the order. It then plans its "
+        "parcels and is held again for your report."
+    )
+    return action, (*actions, release)
 
 
 def _lost_paid_edit(view: OrderView) -> int:
@@ -216,7 +233,9 @@ def _kept_for_edit(view: OrderView, number: int) -> int:
 def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
     paid, value = _format(view, _kept_for_edit(view, number)), value_remaining(view).amount
     refund = to_refund(view, value)
-    goods = "records the old goods as shipped" if unrecorded_parcels(view) else "ships the old goods"
+    goods = "ships the old goods"
+    if unrecorded_parcels(view):
+        goods = "records the old goods as shipped" if have_all_goods_left(view) else "asks which old goods have left"
     money = f"refunds {_format(view, refund)}" if refund else f"charges {_format(view, to_charge(view, value))}"
     action = (
         f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "

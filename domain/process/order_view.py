@@ -58,7 +58,7 @@ class Recovery(Struct, frozen=True, kw_only=True):
 
     `checks` counts them. `restored_at` and `doubts` come from the latest one. `unconfirmed` holds the jobs that an
     operator must confirm by retrying them, with the reason, and `confirmed` those that were retried. For
-    `unrecorded` and `shipped`, see `RecoveryChecked`.
+    `unrecorded` and `shipped`, see `RecoveryChecked`. `shipped` also has the time of the first check that named each.
     """
 
     requested_at: datetime | None = None
@@ -69,7 +69,7 @@ class Recovery(Struct, frozen=True, kw_only=True):
     unconfirmed: Mapping[LocalJobKey, str] = field(default_factory=dict)
     confirmed: frozenset[LocalJobKey] = frozenset()
     unrecorded: frozenset[str] = frozenset()
-    shipped: frozenset[int] = frozenset()
+    shipped: Mapping[int, datetime] = field(default_factory=dict)
 
 
 class Process(Struct, frozen=True, kw_only=True):
@@ -202,7 +202,7 @@ def _apply_recovery_check(process: Process, event: RecoveryChecked) -> Process:
         unconfirmed={**before.unconfirmed, **dict.fromkeys(event.unconfirmed, "; ".join(event.doubts))},
         confirmed=before.confirmed,
         unrecorded=before.unrecorded.union(event.unrecorded),
-        shipped=before.shipped.union(event.shipped),
+        shipped={**dict.fromkeys(event.shipped, event.at), **before.shipped},
     )
     return replace(process, recovery=recovery)
 

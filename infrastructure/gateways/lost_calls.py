@@ -119,6 +119,7 @@ class _Search:
     calls: dict[str, LostCall] = field(default_factory=dict)
     shipped: dict[int, tuple[str, str]] = field(default_factory=dict)
     picked_by: dict[int, tuple[str, ...]] = field(default_factory=dict)
+    picking: list[int] = field(default_factory=list)
 
     def run(self) -> LostCalls:
         request, gateway = self.request, self.providers.payments
@@ -146,6 +147,7 @@ class _Search:
             calls=tuple(self.calls.values()),
             shipped=self.shipped,
             picked_by=self.picked_by,
+            picking=tuple(self.picking),
             states=self.providers.read_payments(read).states if references else {},
             unverifiable=tuple(sorted(unverifiable - ({"payment"} if request.payments_listed else set()))),
             manual_labels=request.staff_buy_labels or isinstance(self.providers.carrier, ManualLabelCarrier),
@@ -341,6 +343,8 @@ class _Search:
         status = _guarded(self.providers, service, lambda: warehouse.follow(request))
         if status.status == "shipped":
             self.shipped[parcel.number] = (status.tracking, status.carrier)
+        elif status.status == "picking":
+            self.picking.append(parcel.number)
         return True
 
     def _label(self, key: str) -> LostCall | None:

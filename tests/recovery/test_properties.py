@@ -76,6 +76,10 @@ def shipped_units(shop):
     return by_warehouse or sum(labels[row["tracking"]] for row in shop.ledger("scans"))
 
 
+def handed_over(view):
+    return by_line(units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units)
+
+
 def units_that_left(view, sender):
     """Return the quantities by line that have left, or that a warehouse service has agreed to ship."""
     parcels = [parcel for parcel in view.fulfillments.values() if not parcel.stood_down]
@@ -121,14 +125,22 @@ class Records(Facts):
         parcel = view.fulfillments[action.parcel]
         if parcel.handed_over:
             return dict(by_line(parcel.units))
-        recorded = by_line(units for other in view.fulfillments.values() if other.handed_over for units in other.units)
-        return dict((self.left - recorded) & by_line(parcel.units))
+        unreported = (self.left - handed_over(view)) & by_line(parcel.units or parcel.last_units)
+        shipment = view.process.recovery.shipped and self.lost_parcel(action)  # the advice asks for separate reports
+        return dict(unreported & by_line(shipment.units) if shipment else unreported)
+
+    def lost_parcel(self, action):
+        """Return the first parcel that left before the restore with unreported units of the action's parcel."""
+        view = self.shop.view("o1")
+        unreported = by_line(view.fulfillments[action.parcel].reportable_units()) & (self.left - handed_over(view))
+        left = [parcel for parcel in self.before.fulfillments.values() if parcel.handed_over or parcel.pick]
+        return next((parcel for parcel in left if not parcel.stood_down and by_line(parcel.units) & unreported), None)
 
     def payment_token(self):
         return self.shop.token("saved card") if self.shop.policy.paid_before else f"tok_{self.shop.store.head()}"
 
     def tracking(self, action):
-        parcel = self.before.fulfillments.get(action.parcel)
+        parcel = self.lost_parcel(action) or self.before.fulfillments.get(action.parcel)
         return (parcel and parcel.tracking) or super().tracking(action)
 
     def prepare(self, item, action):
@@ -259,9 +271,63 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
     moment=0,
     with_command=False,
 )
+@example(  # only parcel 2 has left, and the restored order plans all goods as parcel 1
+    payment="simulator",
+    sender="person",
+    behavior=EXPIRED_LOOKUPS,
+    stocked=["cups arrive"],
+    history=["refund", "a pot arrives", "ship 2", "hold"],
+    moment=0,
+    with_command=True,
+)
+@example(  # no capture shows that the only lost parcel lacked the pot
+    payment="prepaid",
+    sender="carrier",
+    behavior={},
+    stocked=["cups arrive"],
+    history=[],
+    moment=0,
+    with_command=False,
+)
+@example(  # the warehouse is still picking a lost parcel that lacks the pot
+    payment="prepaid",
+    sender="service",
+    behavior={"pick_ms": 3_600_000},
+    stocked=["cups arrive"],
+    history=[],
+    moment=0,
+    with_command=True,
+)
+@example(  # two lost parcels were picked short and never left
+    payment="prepaid",
+    sender="service",
+    behavior={"short_share": 0.5},
+    stocked=["cups arrive"],
+    history=["cups arrive", "refund", "a pot arrives", "cups arrive", "a pot arrives"],
+    moment=0,
+    with_command=True,
+)
+@example(  # a prepaid parcel of the backup was picked short and then shipped
+    payment="prepaid",
+    sender="service",
+    behavior={"short_share": 0.5},
+    stocked=["a pot arrives", "cups arrive"],
+    history=[],
+    moment=5,
+    with_command=True,
+)
+@example(  # only a lookup of its capture shows that a withdrawn parcel has left
+    payment="simulator",
+    sender="service",
+    behavior={"short_share": 0.5},
+    stocked=["a pot arrives"],
+    history=["cups arrive", "ship 1"],
+    moment=28,
+    with_command=False,
+)
 def test_nothing_is_charged_refunded_or_shipped_twice(**scenario):
     with restored(**scenario) as (shop, records):
-        check(shop, records.refunded)
+        check(shop, records)
         if scenario["behavior"] is EXPIRED_LOOKUPS:
             records.resolve_expired_calls()
         if "RECOVERY" in shop.holds():
@@ -272,8 +338,10 @@ def test_nothing_is_charged_refunded_or_shipped_twice(**scenario):
             if shop.store.restore.confirmed:  # only the command holds a manual shipment that no provider shows
                 records.ship_the_pick_list()
             act(shop, "a week passes")
-            check(shop, records.refunded, may_repeat_parcel_keys=scenario["behavior"] is EXPIRED_LOOKUPS)
+            check(shop, records, may_repeat_parcel_keys=scenario["behavior"] is EXPIRED_LOOKUPS)
         assert waiting == []
+        if scenario["sender"] != "person" and not {"ship 1", "ship 2"} & set(scenario["history"]):
+            assert handed_over(shop.view("o1")).total() <= shipped_units(shop)  # the providers saw every shipment
         check_goods_and_refunds(shop, records, clerk, goodwill=100 * scenario["history"].count("refund"))
 
 
@@ -286,7 +354,7 @@ def check_goods_and_refunds(shop, records, clerk, goodwill):
     assert refunded + clerk.paid_back.total() <= max(records.refunded, goodwill + max(0, captured - value))
 
 
-def check(shop, refunded_before, *, may_repeat_parcel_keys=False):
+def check(shop, records, *, may_repeat_parcel_keys=False):
     """A service that has forgotten an unused label or a cancelled pick gets its key again after the release."""
     view, (captured, refunded) = shop.view("o1"), money(shop)
     assert [key for key in shop.repeated_keys() if not (may_repeat_parcel_keys and PARCEL_KEY.search(key))] == []
@@ -294,9 +362,10 @@ def check(shop, refunded_before, *, may_repeat_parcel_keys=False):
     assert captured <= TOTAL
     assert shipped_units(shop) <= UNITS
     refunded_labels = {row["tracking"] for row in shop.ledger("labels") if row["refunded_at"]}
+    refunded_labels -= {parcel.tracking for parcel in records.before.fulfillments.values() if parcel.accepted}
     as_planned = [parcel for parcel in view.fulfillments.values() if parcel.handed_over and not parcel.accepted]
     assert not any(parcel.tracking in refunded_labels for parcel in as_planned)
-    assert refunded == refunded_before or view.order.cancelled or view.payment.refunds
+    assert refunded == records.refunded or view.order.cancelled or view.payment.refunds
     if view.process.recovery.checks:  # without the command, an order is checked only before its next job
         assert (balance(view).received, balance(view).refunded) == (captured, refunded)
         assert shop.policy.paid_before or shop.differences() == []

@@ -19,7 +19,7 @@ from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.restore import RESUBMISSION_PERIOD
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.domain.examples import CUPS, POT, eur
-from tests.recovery.shop import FOREVER_S
+from tests.recovery.shop import FOREVER_S, STRIPE
 
 ONE_ORDER = {"authorizations": 1, "captures": 1, "labels": 1, "scans": 1}
 
@@ -280,6 +280,21 @@ def test_a_release_replaces_a_cancelled_pick_and_a_refunded_label(open_shop, pot
     first, second = (label["tracking"] for label in shop.ledger("labels"))
     picks = [(pick["tracking"], bool(pick["shipped_at"])) for pick in shop.ledger("picks")]
     assert picks == [(first, False), (second, True)]
+
+
+@pytest.mark.parametrize("payment", ["prepaid", "checkout"])
+def test_neither_a_release_nor_another_check_guesses_the_contents_of_a_lost_parcel(open_shop, payment):
+    shop = open_shop(STRIPE, pots=0)
+    backup, token = shop.back_up(), shop.token(payment)
+    shop.submit(payment_token=token)
+    shop.restore(backup)
+    shop.receive("pot", 1)
+    shop.submit(payment_token=token)
+    for _ in range(2):
+        shop.release()
+        shop.recover()
+        assert (shop.holds(), shop.view("o1").handed_over()) == (["RECOVERY"], set())
+    assert [row["units"] for row in shop.ledger("labels")] == [3]
 
 
 def test_a_parcel_that_now_contains_more_than_was_shipped_needs_a_report(open_shop):

@@ -94,7 +94,7 @@ def may_have_taken_effect(view: OrderView, job: Job) -> bool:
 def stock_to_begin(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `begin` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_begin
-    return streams(view, warehouses) if streams else recovery.stock_to_dispatch(view, key)
+    return streams(view, warehouses) if streams else recovery.stock_to_dispatch(view, key, warehouses)
 
 
 def stock_to_conclude(view: OrderView, key: JobKey) -> set[str]:

@@ -88,11 +88,14 @@ def record_lost_calls(
     )
     if is_suspect:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
-        if unverifiable := list(_unverifiable(draft.view, response, context)):
-            is_repeated_check = HoldReason.RECOVERY in view.order.holds
-            if (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, context):
-                plan_for_a_report(draft)
-            draft.doubts += unverifiable
+        unverifiable = list(_unverifiable(draft.view, response, context))
+        is_repeated_check = HoldReason.RECOVERY in view.order.holds
+        is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, context)
+        may_have_shipped = unverifiable or view.process.recovery.shipped
+        if may_have_shipped and is_ready and (plan := plan_for_a_report(draft.view, context)):
+            draft.doubts += view.process.recovery.doubts if is_repeated_check else ()
+            draft.apply(plan)
+        draft.doubts += unverifiable
     unconfirmed = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
     if unconfirmed:
         draft.doubts.append("an approved refund may already have been paid")

@@ -12,7 +12,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.capture_amounts import parcel_value
 from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.lost_shipments import has_left
+from orderwright.domain.process.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps import departures, parcels, picking
 from orderwright.domain.process.steps.allocation import allocate, split_physical_and_digital, stock_to_allocate
@@ -74,7 +74,9 @@ def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
     paid = {call.job.part for call, _ in _captures(draft)}
-    draft.unrecorded, draft.shipped = [call.key for call in calls], sorted({*paid, *scanned, *response.shipped})
+    draft.unrecorded = [call.key for call in calls]
+    leaving = set(response.picking) - draft.view.fulfillments.keys()  # with unknown contents, so staff must report them
+    draft.shipped = sorted({*paid, *scanned, *response.shipped, *leaving})
 
 
 def record_charged_surplus(draft: Draft) -> Draft:
@@ -104,23 +106,24 @@ def record_charged_surplus(draft: Draft) -> Draft:
     return draft
 
 
-def plan_for_a_report(draft: Draft) -> None:
-    """Create the parcels of an order that may have shipped, so that staff can report them while it is on hold."""
-    order, context = draft.view.order, draft.context
-    has_stock = all(stream in context.stock for stream in stock_to_allocate(draft.view, context.warehouses))
+def plan_for_a_report(view: OrderView, context: Context) -> Changes:
+    """Create the parcels of an order that may have shipped, so that staff can report them while it is on hold.
+
+    The hold of an earlier check would prevent the plan, so this releases it. The caller must place it again.
+    """
+    order = view.order
+    has_stock = all(stream in context.stock for stream in stock_to_allocate(view, context.warehouses))
     is_blocked = order.holds.keys() - {HoldReason.RECOVERY} or order.cancelling
     if is_blocked or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
-        return
-    # The hold of an earlier check would prevent the plan. This check places it again in the same transaction.
-    release = on_order(draft.view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
+        return ()
+    release = on_order(view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
     savepoint = context.stock.savepoint()
-    changes = allocate(after(draft.view, release), JobKey(draft.view.order_id, Step.ALLOCATE), context).changes
+    changes = allocate(after(view, release), JobKey(view.order_id, Step.ALLOCATE), context).changes
     kinds = {type(event) for _, events in changes for event in events}
     if fulfillments.FulfillmentCreated in kinds and LinesCancelled not in kinds:
-        draft.doubts += draft.view.process.recovery.doubts if release else ()
-        draft.apply(release + changes)
-    else:
-        context.stock.roll_back(savepoint)
+        return release + changes
+    context.stock.roll_back(savepoint)
+    return ()
 
 
 def record_shipment(view: OrderView, number: int, context: Context, tracking: str = "", carrier: str = "") -> Changes:
@@ -151,16 +154,19 @@ def question_later_count(view: OrderView, number: int, context: Context) -> Chan
 
 def with_count_check(view: OrderView, number: int, report: Changes, context: Context) -> Changes:
     """Add `question_later_count` to an operator's report of a shipment that a restore may have lost."""
-    may_be_lost = HoldReason.RECOVERY in view.order.holds or has_left(view, number)
+    may_be_lost = HoldReason.RECOVERY in view.order.holds or unrecorded_parcels(view)
     if view.fulfillments[number].has_left() or not may_be_lost:
         return report
     return report + question_later_count(after(view, report), number, context)
 
 
 def _plan(draft: Draft, number: int) -> str:
-    """Allocate stock if the parcel does not exist. Return why that is not possible, or ""."""
+    """Allocate stock if the parcel does not exist. Return why that does not produce the lost parcel, or ""."""
     order = draft.view.order
-    if number in draft.view.fulfillments:
+    parcel = draft.view.fulfillments.get(number)
+    if number in draft.view.process.recovery.shipped and not (parcel and parcel.has_left()):
+        return f"the contents of parcel {number} are unknown"  # an earlier check could not confirm them
+    if parcel:
         return ""
     if order.holds or order.cancelling or not order.to_plan():
         state = "on hold" if order.holds else "being cancelled" if order.cancelling else "planned differently"
@@ -269,6 +275,8 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
     for number in unpaid:
         if number not in {*confirmed, *before.view.fulfillments} and not _holds_all_units(before, view, number):
             yield f"the contents of parcel {number} are unknown"
+        elif number not in confirmed and after.of_step(Step.PICK, number):  # a short pick caused another request
+            yield f"parcel {number} was picked again, so units may have been missing from it"
 
 
 def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:

@@ -1,28 +1,34 @@
 """Keep an order's jobs from repeating a lost call: they wait for the recovery check and then use its result."""
 
+from collections.abc import Sequence
 from datetime import timedelta
 
 from msgspec.structs import replace
 
 from orderwright.domain import outside
-from orderwright.domain.fulfillment import LabelRefundStarted, StandDownStarted
-from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.fulfillment import LabelRefundStarted, StandDown, StandDownStarted
+from orderwright.domain.order import HoldReason, PlaceHold, ReduceAssignment
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.events import RecoveryRequested
 from orderwright.domain.process.jobs import JobKey, Step
 from orderwright.domain.process.lost_refunds import reason_to_confirm
-from orderwright.domain.process.lost_shipments import exceeds_lost_capture, has_left
+from orderwright.domain.process.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.pending_calls import is_open
+from orderwright.domain.process.steps.allocation import stock_to_allocate
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
+    after,
+    on_fulfillment,
     on_order,
     parcel_stock,
+    release,
     require_placed,
 )
-from orderwright.domain.process.steps.recovery.goods import question_later_count, record_shipment
+from orderwright.domain.process.steps.recovery.goods import plan_for_a_report, question_later_count, record_shipment
+from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
 
 _DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}
@@ -65,14 +71,20 @@ def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Chan
 
 
 def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
-    """Record the shipment of a parcel that has already left, unless this job's own lost call can be looked up."""
-    if key.step not in _DISPATCH_CALLS or is_open(view, key) or not has_left(view, key.part):
+    """Keep the job from sending goods that may have left, or from taking the calls of a lost parcel for its own.
+
+    A parcel that has certainly left is recorded as shipped, unless this job's own lost call can be looked up.
+    """
+    if key.step not in _DISPATCH_CALLS or is_open(view, key):
         return None
-    if exceeds_lost_capture(view, key.part):
-        note = f"parcel {key.part} has shipped with only a part of its present contents"
-        return StepResult(
-            changes=on_order(view, PlaceHold(reason=HoldReason.RECOVERY, note=note, by="recovery", at=context.now))
-        )
+    if not unrecorded_parcels(view):
+        has_lost_number = key.part in view.process.recovery.shipped
+        return StepResult(changes=_plan_again(view, key.part, context)) if has_lost_number else None
+    if not have_all_goods_left(view):
+        plan = plan_for_a_report(view, context)
+        note = "goods have shipped after the backup, and the providers do not show which"
+        hold = PlaceHold(reason=HoldReason.RECOVERY, note=note, by="recovery", at=context.now)
+        return StepResult(changes=plan + on_order(after(view, plan), hold))
     if check := question_later_count(view, key.part, context):
         return StepResult(changes=check)
     series, lost = (
@@ -83,9 +95,21 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
     return None if is_last_call else StepResult(changes=record_shipment(view, key.part, context))
 
 
-def stock_to_dispatch(view: OrderView, key: JobKey) -> set[str]:
+def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
+    """Withdraw a parcel, so that its units get a new number. The providers know its number for other goods."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    return (
+        on_fulfillment(view, number, StandDown(reason="number used before the restore", at=context.now))
+        + on_order(view, ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now))
+        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+    )
+
+
+def stock_to_dispatch(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `recover_first` needs for this job."""
-    return parcel_stock(view, key.part) if view.process.recovery.shipped and key.step in _DISPATCH_CALLS else set()
+    if not (view.process.recovery.shipped and key.step in _DISPATCH_CALLS):
+        return set()
+    return parcel_stock(view, key.part) | stock_to_allocate(view, warehouses)
 
 
 def look_up_first(view: OrderView, result: StepResult) -> StepResult:

@@ -31,6 +31,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
     placed, payment = require_placed(view), view.payment
     parcels = {number: parcel for number, parcel in view.fulfillments.items() if not parcel.stood_down}
     ids = [fulfillment_id(view.order_id, number) for number in parcels]
+    all_ids = [fulfillment_id(view.order_id, number) for number in view.fulfillments]  # a withdrawn one may have left
     captures = {**payment.captured, **payment.external_captures}
     unsent = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
     prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []
@@ -44,7 +45,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         due=value_ordered(view, original=True),
         tokens=view.order.payment_tokens(),
         payments=tuple(sorted(payment.references(), key=lambda reference: reference not in of_edits)),
-        uncaptured=() if payment.taken else tuple(parcel for parcel in ids if not payment.is_paid(parcel)),
+        uncaptured=() if payment.taken else tuple(parcel for parcel in all_ids if not payment.is_paid(parcel)),
         captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
         refund_ordinals=(*unsent, payment.refund_runs + 1),
         parcels=tuple(
