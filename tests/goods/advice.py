@@ -46,6 +46,7 @@ class Desk(Facts):
         result = model.do(command, may_fail=False)
         if isinstance(command, c.CollectPayment) and result.effect.settled:
             model.purchases[command.order_id].cash += result.effect.settled.amount
+            model.purchases[command.order_id].approved += result.effect.settled.amount
         return result
 
     def is_true(self, action):

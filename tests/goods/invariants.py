@@ -10,7 +10,7 @@ from itertools import product
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
-from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.order import HoldReason, ShippingPolicy
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.goods_checks import questioned_units
 from orderwright.domain.process.order_problems import Kind, order_items
@@ -42,6 +42,13 @@ def of_requested_edit(view, edit):
     """The amount to collect must be the one that the model has calculated."""
     if (due := view.order.edits[-1].request.due) != edit.due:
         yield f"amount: edit {edit.number} of {view.order_id} asks for {due}, but costs {edit.due}"
+
+
+def of_waiting_payment(before, after, edit):
+    """No payment may pass a fraud hold, or a custom step that waits before the authorization."""
+    is_suspected = HoldReason.HIGH_RISK_OF_FRAUD in before.order.holds
+    if (is_suspected or blocks(before, "authorize")) and edit.number in after.payment.surcharges:
+        yield f"early: edit {edit.number} of {after.order_id} was charged while the order had to wait"
 
 
 def of_price_change(before, after):
@@ -85,7 +92,7 @@ def excess_lines(model):
     excess = Counter()
     for order_id, purchase in model.purchases.items():
         view = model.shop.view(order_id)
-        sent = ordered(view, (units for box in model.boxes if box.order_id == order_id for units in box.units))
+        sent = ordered(view, model.sent_units(order_id))
         goods = purchase.goods(sent - purchase.kept(view))
         excess.update({(order_id, sku): units for sku, units in goods.items()})
     return excess
@@ -178,8 +185,6 @@ def _charges(model, purchase, view):
         charged = sum(row["amount"] for row in captures if f":surcharge-{edit.number}:" in row["key"])
         if charged > (0 if edit.is_cash else edit.due):
             yield f"amount: edit {edit.number} of {view.order_id} was charged {charged}, but costs {edit.due}"
-        if charged and view.payment.authorized is None and view.order.original.total.amount:
-            yield f"early: edit {edit.number} of {view.order_id} was charged before the order was authorized"
     billed = _billed(view)
     charged = sum(row["amount"] for row in captures if ":surcharge-" not in row["key"])
     if billed.keys() <= purchase.lines.keys() and charged > (0 if purchase.paid else purchase.value(billed)):

@@ -70,6 +70,7 @@ def test_every_action_takes_effect():
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming"),
         (BackorderQueue, "gainers", lambda *_: [], "liveness"),
         (allocation, "_place", lambda *_: None, "overtaken"),
+        (edits, "payment_must_wait", lambda _view: False, "early"),
         (edits, "_spare", lambda _view: 0, "amount: edit"),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged"),
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer"),

@@ -223,13 +223,7 @@ class Warehouse:
 
     def request_return(self):
         candidates = [
-            (purchase, number)
-            for purchase in self.purchases.values()
-            for view in [self.shop.view(purchase.order_id)]
-            for number in ordered(view, units_of(view, returnable_units(view)))
-            if number in purchase.lines and purchase.goods({number: 1})
-            if self._sent_lines(view)[number] >= ordered(view, units_of(view, shipped_units(view)))[number]
-            if purchase.goods({number: 1}) <= self.with_customer(purchase) - self._announced_returns(view)
+            (purchase, number) for purchase in self.purchases.values() for number in self._to_return(purchase)
         ]
         if not candidates:
             return False
@@ -518,8 +512,11 @@ class Warehouse:
         """Return whether the clerk has recorded goods as paid elsewhere or written off. No refund can cover those."""
         return bool(self.shop.view(self.purchases[order_id].paid or order_id).payment.settled)
 
+    def sent_units(self, order_id):
+        return [units for box in self.boxes if box.left and box.order_id == order_id for units in box.units]
+
     def sent(self, order_id):
-        return sum((box.goods for box in self.boxes if box.left and box.order_id == order_id), Counter())
+        return by_sku(self.sent_units(order_id))
 
     def with_customer(self, purchase):
         return self.sent(purchase.order_id) - purchase.returned
@@ -560,6 +557,8 @@ class Warehouse:
             result = self.shop.handler.execute(command, actor="staff", **options)
         except CommandRefused as error:
             self.log[-1] += f" -> refused: {error}"
+            if error.field == "payment":
+                raise ViolationError(f"amount: the model's prices disagree with {self.log[-1]}") from error
             if not may_fail:
                 raise ViolationError(f"refused: {self.log[-1]}") from error
             return None
@@ -606,6 +605,8 @@ class Warehouse:
         after = self.shop.view(purchase.order_id)
         is_applied = after.order.edits[edit.number - 1].status == "applied"
         is_price_change = not add and [item.sku for item in swap] == [purchase.lines[n].sku for n in edit.removed]
+        if not is_disturbed:
+            self.require(invariants.of_waiting_payment(before, after, edit))
         if is_applied and is_price_change and not is_disturbed:
             self.require(invariants.of_price_change(before, after))
         return is_applied
@@ -629,15 +630,15 @@ class Warehouse:
 
     def _work_with_interference(self):
         """Let people act before the worker starts, or while it waits for a service. Return whether they did."""
-        head = len(self.log)
-        acted = []
+        has_acted = False
 
         def interfere():
+            nonlocal has_acted
+            has_acted = True
             self.is_worker_paused = True
             for action in self.random.choice([[self.leave, self.report], [self.cancel], [self.count], [self.pack]]):
                 action()
             self.is_worker_paused = False
-            acted.extend(self.log[head:])
 
         calls = [outside.AuthorizePayment, outside.CapturePayment, outside.AssessRisk]
         if call := self.random.choice([*calls, None, None, None]):
@@ -646,7 +647,7 @@ class Warehouse:
             interfere()
         self.work()
         self.shop.world.after_call.clear()
-        return bool(acted)
+        return has_acted
 
     # --- the end of a history ---
 
@@ -699,22 +700,25 @@ class Warehouse:
         lines = {line.number: Line(line.sku, line.quantity, 0) for line in ordered_lines(placed.lines, placed.bundles)}
         self.purchases[view.order_id] = Purchase(view.order_id, placed.policy, lines, paid=view.paid_order_id())
 
-    def _sent_lines(self, view):
-        boxes = [box for box in self.boxes if box.left and box.order_id == view.order_id]
-        return ordered(view, (units for box in boxes for units in box.units))
+    def _to_return(self, purchase):
+        """Return the lines of which the customer can send back a unit. Their boxes lacked nothing."""
+        view = self.shop.view(purchase.order_id)
+        sent = ordered(view, self.sent_units(view.order_id))
+        shipped = ordered(view, units_of(view, shipped_units(view)))
+        returnable = ordered(view, units_of(view, returnable_units(view)))
+        awaited = [item for item in view.returns.by_number.values() if item.status in {"requested", "approved"}]
+        at_home = self.with_customer(purchase) - by_sku(units for item in awaited for units in item.opened.units)
+        complete = [number for number in returnable if number in purchase.lines and sent[number] >= shipped[number]]
+        return [number for number in complete if Counter() < purchase.goods({number: 1}) <= at_home]
 
     def _returning(self, view, item):
         """Return the units that the customer can send for a return. An unpaid box may have lacked recorded units."""
         if not item.is_unbilled():
             return item.outstanding()
-        sent = by_line(units for box in self.boxes if box.left and box.order_id == view.order_id for units in box.units)
+        sent = by_line(self.sent_units(view.order_id))
         charged = shipped_units(view) - sum(map(view.returns.claimed, view.fulfillments), Counter())
         back = [other.received() for other in view.returns.by_number.values() if other.is_unbilled()]
         return item.outstanding() & (sent - charged - sum(back, Counter()))
-
-    def _announced_returns(self, view):
-        awaited = [item for item in view.returns.by_number.values() if item.status in {"requested", "approved"}]
-        return by_sku(units for item in awaited for units in item.opened.units)
 
     def _open_purchase(self):
         purchases = [purchase for purchase in self.purchases.values() if self.unshipped(purchase)]
