@@ -8,7 +8,7 @@ warehouse, so an order first reserves whole bundles wherever it finds them.
 A queue can be very long, so the common cases are decided from its totals.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from heapq import merge
@@ -126,13 +126,14 @@ class BackorderQueue:
         self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
     ) -> dict[str, int]:
         """Reserve for one order after the other, up to the `queued` order or else to `place`, and return the rest."""
+        begun = defaultdict[str, Counter[str]](Counter)
         for (since, order_id), group in groupby(entries, key=_place):
             order = list(group)
             is_own = order_id == queued and any(entry.sku == self._sku for entry in order)
             is_reached = is_own if queued else place is not None and since > place
             if is_reached or not any(free[self._sku].values()):
                 break
-            _reserve_for_order(free, order)
+            _reserve_for_order(free, order, begun[order_id])
         return free[self._sku]
 
     def _ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
@@ -193,16 +194,24 @@ def _whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str
     return min(free.get(part.sku, {}).get(warehouse, 0) // part.quantity for part in bundle)
 
 
-def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Entry]) -> None:
-    """Take one order's units out of `free`, which is by SKU and warehouse: whole bundles first, then single units."""
+def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Entry], begun: Counter[str]) -> None:
+    """Take one order's units out of `free`, which is by SKU and warehouse: whole bundles first, then single units.
+
+    After an edit, a bundle's parts can have different places. `begun` counts, by warehouse, the order's bundles of which
+    it has reserved the earlier parts.
+    """
     in_bundles = Counter[str]()
     needed = {entry.sku: entry.quantity for entry in entries}
     for entry in entries:
         bundle = entry.claim.bundle
-        for warehouse in (entry.home, *(entry.claim.only_at or free[entry.sku])) if bundle else ():
-            missing = min((needed.get(part.sku, 0) - in_bundles[part.sku]) // part.quantity for part in bundle)
-            count = min(missing, _whole(bundle, free, warehouse))
-            for part in bundle if count else ():
+        parts = tuple(part for part in bundle if part.sku in needed)
+        for warehouse in (*begun, entry.home, *(entry.claim.only_at or free[entry.sku])) if parts else ():
+            missing = min((needed[part.sku] - in_bundles[part.sku]) // part.quantity for part in parts)
+            completed = min(begun[warehouse], _whole(parts, free, warehouse))
+            count = min(missing, max(completed, _whole(bundle, free, warehouse)))
+            if count and parts != bundle:
+                begun[warehouse] = count
+            for part in parts if count else ():
                 free[part.sku][warehouse] -= count * part.quantity
                 in_bundles[part.sku] += count * part.quantity
     for entry in entries:

@@ -76,14 +76,18 @@ def _check_all_amounts(evidence: Evidence) -> Findings:
 
 def _unapproved_edits(order_id: str, events: Sequence[Event]) -> Findings:
     """Check that the original total, the surcharges and what the shop collected itself cover each edit."""
-    model, approved = OrderModel(order_id), 0
+    model, approved, accepted = OrderModel(order_id), 0, 0
     for event in events:
         model.apply(event)
         if event.type == "OrderPlaced":
             approved = model.price_of_units(model.ordered)
         elif event.type == "AssignmentExtended" and event.data["was_cancelled"]:  # an operator charges for them
             kept = model.ordered - model.cancelled
-            approved += model.price_of_units(kept) - model.price_of_units(kept - by_line(event.data["added"]["units"]))
+            accepted = model.price_of_units(kept) - model.price_of_units(kept - by_line(event.data["added"]["units"]))
+            approved += accepted
+        elif event.type == "ParcelSettled" and accepted:  # if these goods left first, it also covers the shipping
+            approved += max(0, event.data["amount"]["amount"] - accepted)
+            accepted = 0
         elif event.type == "OrderEdited":
             price = model.price_of_units(model.ordered - model.cancelled)
             if price > approved + sum(model.surcharges.values()):

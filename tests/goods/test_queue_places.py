@@ -66,3 +66,15 @@ def test_an_order_reserves_its_units_again_in_the_command_that_completes_its_cus
         assert shop.stock("pot").available() == 1
         shop.handler.execute(c.CompleteStep("o1", name="erp"), actor="staff")
         assert shop.stock("pot").available() == 0
+
+
+def test_a_bundle_whose_parts_have_different_places_is_reserved_where_it_is_complete(shop):
+    shop.fill("south", cup=2)
+    shop.order(CUP | {"quantity": 2})
+    shop.order(POT, order_id="o2")
+    shop.do(c.EditOrder("o2", swap=[c.Swap(line=1, sku="set")]))
+    shop.fill("north", pot=1)
+    shop.fill("south", pot=1)
+    shop.handler.execute(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", quantity=2)]), actor="staff")
+    shop.work()
+    assert [warehouse for warehouse, _ in shop.parcels("o2")] == ["south"]
