@@ -78,3 +78,15 @@ def test_a_bundle_whose_parts_have_different_places_is_reserved_where_it_is_comp
     shop.handler.execute(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", quantity=2)]), actor="staff")
     shop.work()
     assert [warehouse for warehouse, _ in shop.parcels("o2")] == ["south"]
+
+
+def test_an_added_sku_that_is_out_of_stock_joins_the_queue_with_its_edit():
+    with closing(StepShop()) as shop:
+        shop.add_step(result=StepResult.done())
+        shop.receive("cup", 3)
+        shop.receive("pot", 1)
+        shop.submit()
+        shop.submit("o2")
+        shop.replies["run"].append(StepResult.pending())
+        shop.do(c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=0)]))
+        assert list(shop.stock("pot").backorders) == ["o1", "o2"]

@@ -148,7 +148,7 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
             reduced.append(replace(assignment, units=contents))
     available.update({key: quantity for key, quantity in released.items() if key in available})
     out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()
-    tracked = [key for key, _ in (+available).most_common() if not context.policy.setup_of(key[0]).untracked]
+    tracked = [key for key, _ in available.most_common() if not context.policy.setup_of(key[0]).untracked]
     kept = {assignment.fulfillment_id for assignment in reduced}
     event = replace(
         event,
