@@ -367,13 +367,13 @@ def _apply_removal(fulfillment: Fulfillment, event: UnitsTakenOut | ShortPicked 
 
 
 def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillment:
-    """The contents are no longer in doubt, but the write-off is: the parcel may have contained the units."""
-    lines = {units.line for units in event.units}
+    """Once all units of a line are back, only their write-off is in doubt: the parcel may have contained them."""
+    missing = subtract_units(fulfillment.missing, event.units)
+    lines = {units.line for units in event.units} - {units.line for units in missing}
     checks = [
         replace(check, cause="count") if check.cause == "shortage" and check.units[0].line in lines else check
         for check in fulfillment.checks
     ]
-    missing = subtract_units(fulfillment.missing, event.units)
     return replace(
         fulfillment,
         units=add_units(fulfillment.units, event.units),
