@@ -182,3 +182,11 @@ def test_two_concurrent_counts_do_not_book_the_difference_twice(shop):
     with ThreadPoolExecutor(2) as pool:
         list(pool.map(lambda key: shop.handler.execute(Count("north", "cup", 13), actor="staff", key=key), "ab"))
     assert (shop.stock().on_hand, len(plans)) == (13, 3)
+
+
+@pytest.mark.parametrize("change", [-1, 1])
+def test_even_one_unit_may_be_both_counted_and_adjusted(stocked, change):
+    at = now(stocked)
+    stocked.do(c.AdjustStock("north", "cup", change, reason="noticed"))
+    with pytest.raises(CommandRefused, match="after the count"):
+        count(stocked, 15 + change, at=at)
