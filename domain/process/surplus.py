@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from orderwright.domain.bundles import loose_components
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process.capture_amounts import gross_value, unused_credit
+from orderwright.domain.process.capture_amounts import gross_value, has_credit, unused_credit
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.values import Units, by_line, common_units, subtract_units
 
@@ -63,7 +63,8 @@ def cancelled_surplus(view: OrderView) -> UnitsByParcel:
 def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:
     """Return why the cancelled surplus cannot be charged, or else recorded as paid or written off, or an empty string."""
     if charge:
-        is_unknown = view.payment.external_captures or view.process.settled
+        is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
+        is_unknown = view.payment.external_captures or view.process.settled or is_credit_refunded
         return _UNKNOWN_AMOUNT if is_unknown else ""
     placed = view.order.placed
     parcels = [parcel for parcel in view.fulfillments.values() if parcel.handed_over]
