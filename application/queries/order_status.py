@@ -243,7 +243,8 @@ def _waiting(
         (job for job in jobs if job.due_at > now and not _is_routine_tracking(order, job, now)),
         key=lambda job: (job.key.step is Step.EXPIRE, job.due_at),
     )
-    if order.outcome is None and order.stage == "backordered":
+    awaits_only_stock = backorder and all(job.key.step in {Step.ALLOCATE, Step.EXPIRE} for job in scheduled)
+    if order.outcome is None and (order.stage == "backordered" or awaits_only_stock):
         return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
     if (
         order.outcome is None

@@ -2,18 +2,21 @@
 
 import re
 from contextlib import closing
+from datetime import date
 
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.queries.order_status import describe_status
+from orderwright.application.queries.order_status import describe_backorder, describe_status
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.promise_dates import PromiseRules
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.cli.exit_codes import error_message
 from orderwright.entrypoints.cli.write_command_options import describe
@@ -199,6 +202,18 @@ def test_units_that_a_count_wrote_off_before_they_were_reported_need_only_a_dism
     [item] = [item for item in order_items(shop.view("o1")) if item.kind == "stock_check"]
     assert item.command == f"orderwright attention dismiss o1 {item.key} --reason ..."
     assert "shows the units as a write-off" in item.action
+
+
+def test_an_order_whose_labelled_parcel_waits_for_written_off_units_shows_their_date(shop):
+    shop.submit(policy=ShippingPolicy.COMPLETE)
+    write_off(shop, "cup", 1)
+    shop.do(c.ExpectStock("north", "cup", 1, delivery="PO-8", date=date(2026, 2, 15)))
+    view = shop.view("o1")
+    [promise] = PromiseReader(shop.store, shop.store.stock, PromiseRules()).promises([view])
+    backorder = describe_backorder(view, promise)
+    status = describe_status(summary(shop), shop.store.runs(), {}, now=shop.store.now(), backorder=backorder)
+    assert summary(shop).stage == "labelled"
+    assert status.message == "Backordered: 1 unit is out of stock. The stock is expected on 2026-02-15."
 
 
 def test_the_status_of_a_cancelled_order_says_that_charged_goods_are_in_transit(sent_anyway):
