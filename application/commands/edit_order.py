@@ -98,7 +98,10 @@ class EditOrder(OrderCommand):
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
             shipped = as_ordered(require_placed(view).bundles, subtract_units(edit.units, unshipped))
-            raise TooLate(f"line {shipped[0].line} has shipped" if shipped else "nothing is left to ship")
+            if not shipped:
+                raise TooLate("nothing is left to ship")
+            is_download = any(line.digital and line.number == shipped[0].line for line in require_placed(view).lines)
+            raise TooLate(f"line {shipped[0].line} {'was delivered as a download' if is_download else 'has shipped'}")
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
         edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))

@@ -33,7 +33,7 @@ def decide(command: ReturnCommand, returns: Returns) -> Sequence[ReturnEvent]:
     """
     match command:
         case Open():
-            return _open(command)
+            return _open(command, returns)
         case Review():
             return _review(command, returns.require(command.decision.number))
         case RequestLabel():
@@ -46,7 +46,7 @@ def decide(command: ReturnCommand, returns: Returns) -> Sequence[ReturnEvent]:
             assert_never(command)
 
 
-def _open(command: Open) -> Sequence[ReturnEvent]:
+def _open(command: Open, returns: Returns) -> Sequence[ReturnEvent]:
     if command.opened.number > MAX_RETURNS:
         raise CommandRefused(
             f"an order can have at most {MAX_RETURNS:,} returns; you can still refund the customer without "
@@ -56,10 +56,13 @@ def _open(command: Open) -> Sequence[ReturnEvent]:
     if not command.opened.units:
         raise CommandRefused(f"no unit can be returned: every unit in the order is {others}")
     for units in command.opened.units:
-        if units.quantity > command.available[units.line]:
+        if units.quantity > (available := command.available[units.line]):
+            taken = sum(item.reserved()[units.line] for item in returns.billed().values())
+            cause = f"A unit cannot be returned if it is {others}"
+            if units.quantity <= available + taken:
+                cause = f"{taken} unit(s) are already returned, refunded or replaced, or are in an open return"
             raise CommandRefused(
-                f"cannot return {units.quantity} unit(s): order line {units.line} has "
-                f"{command.available[units.line]} eligible unit(s). A unit cannot be returned if it is {others}",
+                f"order line {units.line} has {available} eligible unit(s), not {units.quantity}. {cause}",
                 field="lines",
             )
     return [command.opened]

@@ -20,7 +20,7 @@ def test_single_returns_add_up_to_the_price_and_restock_the_goods(delivered):
     for _ in range(3):
         delivered.take_back("o1", {1: 1})
     assert (sorted(delivered.amounts("refunds")), delivered.stock().on_hand) == ([333, 333, 334], 6)
-    with pytest.raises(CommandRefused, match="line 1 has 0 eligible"):
+    with pytest.raises(CommandRefused, match="line 1 has 0 eligible .* already returned, refunded or replaced"):
         delivered.do(c.CreateReturn("o1", lines={1: 1}))
 
 
