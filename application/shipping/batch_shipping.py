@@ -24,12 +24,14 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import OrderView, mark_shipped
+from orderwright.domain.process.goods_checks import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.steps.context import Changes, on_fulfillment
 from orderwright.domain.process.steps.departures import require_parcel
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money
 
 MAX_SHIPMENTS = 10_000
+_REPORT_UNITS = "if it has already left, report each line that was in the box: {} --line LINE:QUANTITY"
 _CHANGED = "its contents, address, label or amount changed since the preview; check the parcel and ship it again"
 _ROUNDED = re.compile(r"[0-9]{15}0{3,}")  # spreadsheets keep 15 significant digits
 _TOTALS = {
@@ -216,7 +218,9 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
     if not reason and (change := change_to_check(view, number)):
-        reason = f"its contents changed, so {change} if it is packed, and scan it on the Pack page"
+        reason = f"its contents changed, so {change}; then scan it on the Pack page"
+    if reason and (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES)):
+        raise CommandRefused(f"{reason}; {_REPORT_UNITS.format(single)}")
     if reason:
         raise CommandRefused(f"{reason}; if it has already left, run: {single}")
     return True
@@ -273,8 +277,8 @@ def _labelled_parcel(shipment: Shipment, view: OrderView, owner: tuple[str, int]
         return number, shipment.tracking or ""
     single = _single_command(number, ShipParcel(order_id, tracking=shipment.tracking or ""))
     raise CommandRefused(
-        "the tracking number is that of a replaced label, so the parcel may have its old contents or address; if it "
-        f"has already left, run: {single}"
+        "the tracking number is that of a replaced label, so the parcel may have its old contents or address; "
+        + _REPORT_UNITS.format(single)
     )
 
 

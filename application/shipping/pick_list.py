@@ -134,6 +134,8 @@ def change_to_check(view: OrderView, number: int) -> str:
         surplus = questioned_units(view, number, "shortage", "removal")
         lacking = questioned_units(view, number, "addition")
     steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    if steps and parcel.labels > 1:
+        return f"{' and '.join(steps)}, and use only its newest label"
     return " and ".join(steps) or ("replace its label" if parcel.needs_repacking() else "")
 
 

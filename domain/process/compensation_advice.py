@@ -71,18 +71,22 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
 
 def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:
     """Adapt a check's claims for units that the parcel lacked to a dispute, a pending sync or an earlier refund."""
-    claims = {action.name: action for action in actions if action.when is Condition.PARCEL_LACKED_UNITS}
+    claims = {action.name: action for action in actions if action.reason == "lost"}
     if not claims:
         return words, actions
     refund = claims[ActionName.REFUND_PARCEL]
     others = [action for action in actions if action not in claims.values()]
     show = Action(ActionName.SHOW_ORDER, view.order_id, when=refund.when)
+
+    def instead(action: Action) -> tuple[Action, ...]:
+        return (*others, action) if action.when else (action, *others)
+
     if wait := wait_for_payment(view):
-        return f"{words} {wait[0]}", (*others, show)
+        return f"{words} {wait[0]}", instead(show)
     if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
-        return f"{words} {_DEDUCT}", (*others, replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
+        return f"{words} {_DEDUCT}", instead(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
     if earlier_refunds.refunded_in_shop(view):
-        return f"{words} {_CHECK_SHOP}", (*others, show)
+        return f"{words} {_CHECK_SHOP}", instead(show)
     return words, actions
 
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.actions import Action, ActionName, Condition
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.surplus import unbilled_surplus
@@ -65,6 +66,11 @@ def is_packed(view: OrderView, number: int) -> bool:
 def shipping_notice(view: OrderView, number: int) -> str:
     """Say what contradicts a shipment that has just been reported."""
     parcel, notices = view.fulfillments[number], []
+    left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
+    if lacking := charged_but_lacking(view, number):
+        notices.append(f"parcel {number} lacked {format_units(lacking)}, which you must reship or refund as lost")
+    elif lacking := common_units(left_behind, open_units(view.order, view.handed_over())):
+        notices.append(f"parcel {number} lacked {format_units(lacking)}, which the order must still ship")
     if parcel.packed and by_line(parcel.packed) != by_line(parcel.shipped_units()):
         notices.append(f"parcel {number} was last packed with other units: {format_units(parcel.packed)}")
     elif parcel.has_old_label():
@@ -144,7 +150,16 @@ def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
     return _total(parcel.checks, "addition")
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: PLR0911 - one case per cause
+def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
+    """Return the charged units that a report of the contents omitted, until they are reshipped or refunded.
+
+    A report answers all earlier checks, so an addition that is open after it is one that the report itself requested.
+    """
+    is_reported = view.fulfillments[number].confirmed
+    return _claimable(view, number, questioned_units(view, number, "addition")) if is_reported else ()
+
+
+def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause
     """Return the problem, the next step in words, and its actions."""
     number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
     warehouse = parcel.created.warehouse if parcel.created else ""
@@ -152,6 +167,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
     report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
     report_if_left = replace(report, when=Condition.PARCEL_LEFT)
     counts = _correct_stock(ActionName.COUNT_STOCK, warehouse, check.request.units)
+    label = " Use only its newest label." if parcel.labels > 1 else ""
     match check.request.cause:
         case "shortage" | "removal" if parcel.has_left():
             return (
@@ -166,22 +182,22 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
                 f"Parcel {number} may already be packed with {units}, which must no longer ship in it, and without "
                 f"{format_units(check.added)}, which an edit added to it"
             )
-            return problem, _SWAP_ACTION, (dismiss, report_if_left, *counts)
+            return problem, _SWAP_ACTION.format(label=label), (dismiss, report_if_left, *counts)
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
-            return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
+            return problem, _REMOVAL_ACTION.format(label=label), (dismiss, report_if_left, *counts)
         case "addition" if parcel.has_left():
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
             if _awaits_charge(view, check):
                 return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
-            return (
-                problem,
-                _SHIPPED_ADDITION_ACTION,
-                (dismiss, *_claims(view, check), *recounts(warehouse, check.request.units)),
-            )
+            claims, counts = _claims(view, check), recounts(warehouse, check.request.units)
+            if charged_but_lacking(view, number):
+                problem = f"Parcel {number} has shipped without {units}, for which the customer is charged"
+                return problem, _LACKING_ACTION, (*(replace(claim, when=None) for claim in claims), dismiss, *counts)
+            return problem, _SHIPPED_ADDITION_ACTION, (dismiss, *claims, *counts)
         case "addition":
             problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
-            return problem, _ADDITION_ACTION, (dismiss, report_if_left)
+            return problem, _ADDITION_ACTION.format(label=label), (dismiss, report_if_left)
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
@@ -219,13 +235,18 @@ def _awaits_charge(view: OrderView, check: Check) -> bool:
     return bool(is_unpaid) and unbilled_key(view, check.parcel) not in view.process.dismissed
 
 
-def _claims(view: OrderView, check: Check) -> list[Action]:
-    """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
-    claimed = view.returns.claimed(check.parcel)
-    parcel = view.fulfillments[check.parcel]
+def _claimable(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return those of the added units that are charged and in no claim."""
+    claimed = view.returns.claimed(number)
+    parcel = view.fulfillments[number]
     charged = common_units(added_units(parcel), parcel.units) if parcel.handed_over else ()
     unclaimed = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
-    units = common_units(check.request.units, unclaimed)
+    return common_units(units, unclaimed)
+
+
+def _claims(view: OrderView, check: Check) -> list[Action]:
+    """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
+    units = _claimable(view, check.parcel, check.request.units)
     if not units:
         return []
     reship = Action(
@@ -259,8 +280,8 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Act
 _IF_IT_LEFT = "If it has left, report all units in it."
 _REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
 _SWAP_ACTION = (
-    "Correct the contents, and the stock if a count missed the removed units. Then dismiss this item, or scan the "
-    f"parcel on the Pack page. {_IF_IT_LEFT}"
+    "Correct the contents, and the stock if a count missed the removed units.{label} Then dismiss this item, or scan "
+    f"the parcel on the Pack page. {_IF_IT_LEFT}"
 )
 _COUNT_ACTION = (
     "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
@@ -270,17 +291,18 @@ _SHORTAGE_ACTION = (
     "Otherwise, add any units that you unpack to the stock and dismiss this item."
 )
 _REMOVAL_ACTION = (
-    "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have left, "
-    "report all units in the parcel."
+    "Take the units out, and correct the stock if a count missed them.{label} Then dismiss this item. If they have "
+    "left, report all units in the parcel."
 )
 _ADDITION_ACTION = (
-    "Put the units in, then dismiss this item. If the parcel has left without them, report the units that it "
+    "Put the units in.{label} Then dismiss this item. If the parcel has left without them, report the units that it "
     "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
     "The units are recorded as shipped. If the parcel lacked them, reship or refund as lost those that are charged, and "
     "correct the stock. Then dismiss this item."
 )
+_LACKING_ACTION = "Reship or refund the units as lost, and correct the stock. Then dismiss this item."
 _UNPAID_ADDITION_ACTION = "The units are unpaid. First resolve the parcel's unpaid goods, then return to this item."
 _DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
 _UNDEDUCTED_ACTION = (

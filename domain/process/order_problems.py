@@ -369,7 +369,9 @@ def _surplus(view: OrderView) -> Iterator[Item]:
             continue
         action = "Take the goods back with a return."
         actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
-        if number in cancelled_surplus(view):
+        if any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments):
+            action += " Do not charge for them before you have reshipped or refunded the units that did not ship."
+        elif number in cancelled_surplus(view):
             action = "Charge for the goods, or take them back with a return."
             actions = [*(way for way in _collect(view) if _can_collect_surplus(view, way)), *actions]
         key = goods_checks.unbilled_key(view, number)

@@ -14,6 +14,7 @@ from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
 from orderwright.domain.order import editing
 from orderwright.domain.process.goods_checks import is_packed
+from orderwright.domain.process.order_problems import order_items
 from orderwright.domain.process.steps import allocation, edit_goods
 from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.shipping import CustomsEntry
@@ -130,7 +131,7 @@ def test_a_pending_check_of_the_box_survives_a_new_price(shop):
     shop.order(CUP)
     edit(shop, add=[c.NewLine(sku="lamp", quantity=1, amount=1000)], payment=TOKEN)
     edit(shop, swap=[c.Swap(line=2, sku="lamp", amount=900)])
-    assert change_shown(shop) == "put in 1 x lamp"
+    assert change_shown(shop) == "put in 1 x lamp, and use only its newest label"
 
 
 def test_a_line_that_replaces_another_one_of_its_sku_keeps_the_unit_but_may_need_another_engraving(shop):
@@ -179,7 +180,10 @@ def test_a_unit_stays_in_its_parcel_when_it_becomes_part_of_a_bundle_and_back(sh
     shop.order(pot)
     shop.order(pot, order_id="o2")
     assert edit(shop, swap=[c.Swap(line=1, sku="set")]).effect.out_of_stock == ()
-    assert (pick_list(shop), change_shown(shop)) == ({1: {"pot": 1, "cup": 2}}, "put in 2 x cup")
+    assert (pick_list(shop), change_shown(shop)) == (
+        {1: {"pot": 1, "cup": 2}},
+        "put in 2 x cup, and use only its newest label",
+    )
     edit(shop, swap=[c.Swap(line=2, sku="pot")])
     assert (pick_list(shop), shop.stock("cup").available(), shop.backorders("o2")) == ({1: {"pot": 1}}, 2, {1: 1})
 
@@ -341,7 +345,10 @@ def test_the_packer_sees_a_change_and_a_batch_waits_until_the_box_is_checked(sho
     shop.fill(lamp=1, vase=1, cup=1)
     shop.order(LAMP, CUP)
     edit(shop, swap=[c.Swap(line=1, sku="vase")])
-    assert change_shown(shop) == "take out 1 x lamp and put in 1 x vase"
+    assert change_shown(shop) == "take out 1 x lamp and put in 1 x vase, and use only its newest label"
+    assert "Use only its newest label." in order_items(shop.view("o1"))[0].action
+    assert "use only its newest label" in batch(shop)
+    assert batch(shop).endswith("orderwright parcels shipped o1 --parcel 1 --line LINE:QUANTITY")
     assert batch(shop).startswith("its contents changed, so take out 1 x lamp and put in 1 x vase")
     shop.do(c.PackParcel("o1", lines={2: 1, 3: 1}))
     assert (change_shown(shop), batch(shop), pick_list(shop)) == ("", "", {})

@@ -8,7 +8,9 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.actions import ActionName, Condition
 from orderwright.domain.process.order_problems import order_items
+from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.bundles.shop import BundleShop, sets
+from tests.clerk import Clerk
 from tests.goods.purchase import by_sku
 
 ALL = {1: 3, 2: 1}
@@ -43,6 +45,49 @@ def test_staff_can_report_that_a_shipped_box_had_the_old_unit_and_lacked_the_new
     shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
     assert (shop.stock("pot").on_hand, claims(shop)) == (0, [{"jug": 1}])
     assert names(shop, "check-1-3")[-1] is ActionName.COUNT_STOCK
+
+
+def report_the_old_unit_after_a_swap(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="jug")]))
+    shop.do(c.ShipParcel("o1"))
+    return shop.do(c.ShipParcel("o1", parcel=1, lines=ALL))
+
+
+def test_old_goods_are_charged_only_after_the_units_that_the_box_lacked_are_refunded(shop):
+    assert "lacked 1 x jug, which you must reship or refund" in report_the_old_unit_after_a_swap(shop).notice
+    reship, refund, dismiss, _count = actions(shop, "check-1-3")
+    assert (reship.name, refund.name, dismiss.name) == ("reship_parcel", "refund_parcel", "dismiss")
+    assert (reship.when, refund.when, buttons([refund])[0].arguments["line-3"]) == (None, None, 1)
+    assert not set(names(shop, "unbilled-1")) & set(COLLECTIONS)
+
+    claim = c.ResolveParcel("o1", problem="lost", lines={3: 1}, resolution="refund")
+    shop.do(claim)
+    with pytest.raises(CommandRefused, match="already returned, refunded or replaced"):
+        shop.do(claim)
+    assert Clerk(shop).work_through("o1") == []
+    assert sum(shop.amounts("captures")) - sum(shop.amounts("refunds")) == 4499
+
+
+def test_an_earlier_refund_is_deducted_from_the_recommended_refund_of_units_that_the_box_lacked(shop):
+    report_the_old_unit_after_a_swap(shop)
+    shop.do(c.RefundOrder("o1", amount=300))
+    first = actions(shop, "check-1-3")[0]
+    assert (first.name, first.earlier_refunds, first.when) == ("refund_parcel", "deduct", None)
+
+
+def test_a_first_report_names_the_added_units_that_must_still_ship(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="jug")]))
+    assert shop.do(c.ShipParcel("o1", lines=ALL)).notice == "parcel 1 lacked 1 x jug, which the order must still ship"
+
+
+def test_a_delivered_download_cannot_be_swapped(shop):
+    shop.order(
+        {"sku": "ebook", "quantity": 1, "amount": 900, "digital": True}, {"sku": "cup", "quantity": 1, "amount": 1}
+    )
+    result = shop.handler.execute(c.EditOrder("o1", swap=[c.Swap(line=1, sku="jug")]), actor="staff")
+    assert "line 1 was delivered as a download" in str(result.refusal)
 
 
 def test_a_box_that_left_before_it_became_a_bundle_is_listed_with_the_missing_components(shop):

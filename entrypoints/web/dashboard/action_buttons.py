@@ -30,7 +30,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
     """Return the route arguments for each thing that a button can refer to."""
     order = {"order_id": decode_id(action.order_id)}
     # Without units, the form suggests the whole parcel, and asks what an earlier refund was for.
-    lacking = action.units if action.when is Condition.PARCEL_LACKED_UNITS else ()
+    lacking = action.units if action.when is Condition.PARCEL_LACKED_UNITS or action.then_dismiss else ()
     lines = {f"line-{units.line}": units.quantity for units in lacking}
     return {
         "": {},
