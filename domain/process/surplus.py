@@ -56,8 +56,12 @@ def unbilled_surplus(view: OrderView) -> UnitsByParcel:
 
 
 def cancelled_surplus(view: OrderView) -> UnitsByParcel:
-    """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it."""
-    return _take(_without(_with_customer(view), owed_surplus(view)), view.order.cancelled)
+    """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it.
+
+    The cancelled units of a replacement order stay cancelled once they are compensated.
+    """
+    compensated = [Units(line=line, sku="", quantity=quantity) for line, quantity in view.returns.claimed(None).items()]
+    return _take(_without(_with_customer(view), owed_surplus(view)), subtract_units(view.order.cancelled, compensated))
 
 
 def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:

@@ -188,6 +188,25 @@ def test_a_cancelled_replacement_that_shipped_anyway_is_compensated_only_if_it_d
     assert lost.do(refund).effect.refunded == eur(4000)
 
 
+def test_a_cancelled_unit_that_left_with_the_rest_of_a_replacement_is_not_compensated(lost):
+    lost.do(RESHIP)
+    lost.do(c.CancelOrder("o1-R1", lines={1: 1}))
+    lost.do(c.ShipParcel("o1-R1", parcel=1, lines={1: 3, 2: 1}))
+    assert "replacement-cancelled" not in lost.items("o1-R1")
+    lost.do(c.CreateReturn("o1-R1", lines={1: 1}, unbilled=True))
+    assert "replacement-cancelled" in lost.items("o1-R1")
+
+
+def test_a_compensated_unit_that_left_anyway_cannot_count_as_the_replacement(lost):
+    lost.do(RESHIP)
+    lost.do(c.CancelOrder("o1-R1"))
+    lost.do(c.ResolveCancelledReplacement("o1-R1", resolution="refund"))
+    lost.do(c.ShipParcel("o1-R1", parcel=1))
+    with pytest.raises(CommandRefused, match="nothing to collect"):
+        lost.do(c.CollectPayment("o1-R1", how="written_off"))
+    assert "unbilled-1" in lost.items("o1-R1")
+
+
 def test_a_refund_for_a_digital_product_does_not_prevent_a_reshipment(stocked):
     stocked.submit(lines=(CUPS, replace(POT, digital=True)))
     stocked.ship(outcome="lost")

@@ -7,7 +7,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.surplus import unbilled_surplus
+from orderwright.domain.process.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Units, by_line
 
@@ -88,8 +88,10 @@ def cancelled_replacement_units(view: OrderView) -> Counter[int]:
     """Return the cancelled units of a replacement order that were neither compensated nor shipped anyway."""
     if not view.returns.link:
         return Counter()
-    parcels = [parcel for parcel in view.fulfillments.values() if parcel.sent_anyway and not parcel.undelivered]
-    shipped = [units for parcel in parcels for units in parcel.shipped_units()]
+    shipped = [units for part in cancelled_surplus(view).values() for units in part]
+    for parcel in view.fulfillments.values():
+        if parcel.sent_anyway and not (parcel.sent or parcel.undelivered):  # earlier versions recorded no surplus
+            shipped += parcel.shipped_units()
     return by_line(view.order.cancelled) - by_line(shipped) - view.returns.claimed(None)
 
 
