@@ -383,6 +383,16 @@ class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
                 units = add_units(subtract_units(units, moved), [replace(moved[0], line=new.line)])
         return units
 
+    def without(self, units: tuple[Units, ...]) -> "UnitsRenumbered":
+        """Return the moves that remain after those of `units`."""
+        before, after = [], []
+        for old, new in zip(self.before, self.after, strict=True):
+            for remaining in subtract_units([old], units):
+                before.append(remaining)
+                after.append(replace(new, quantity=remaining.quantity))
+            units = subtract_units(units, [old])
+        return replace(self, before=tuple(before), after=tuple(after))
+
     def summary(self) -> str:
         pairs = zip(self.before, self.after, strict=True)
         return ", ".join(f"{format_units([old])} moved from line {old.line} to line {new.line}" for old, new in pairs)

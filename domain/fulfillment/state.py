@@ -396,7 +396,10 @@ def _apply_ready(fulfillment: Fulfillment, event: ReadyForPickup) -> Fulfillment
 def _apply_renumbered(fulfillment: Fulfillment, event: UnitsRenumbered) -> Fulfillment:
     """Move everything that is known about the units to their new lines."""
     causes = {"shortage", "removal"} if event.were_removed else {"addition"}
-    checks = [replace(c, units=event.apply_to(c.units)) if c.cause in causes else c for c in fulfillment.checks]
+    checks, rest = [], event
+    for check in fulfillment.checks:  # several checks can question one line, and each unit moves only once
+        checks.append(replace(check, units=rest.apply_to(check.units)) if check.cause in causes else check)
+        rest = rest.without(check.units) if check.cause in causes else rest
     fulfillment = replace(fulfillment, packed=event.apply_to(fulfillment.packed), checks=tuple(checks))
     if event.were_removed:
         names = ("removed", "missing", "intact", "last_units")

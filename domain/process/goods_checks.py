@@ -212,7 +212,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
                 f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
             )
             write_offs = _correct_stock(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
-            return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs)
+            return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs, *counts)
 
 
 def recounts(warehouse: str, units: Sequence[Units]) -> list[Action]:
@@ -299,15 +299,15 @@ _ADDITION_ACTION = (
     "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
-    "The units are recorded as shipped. If the parcel lacked them, reship or refund as lost those that are charged, and "
-    "correct the stock. Then dismiss this item."
+    "The units are recorded as shipped. If the parcel lacked them, reship or refund as lost those that are charged, "
+    "and correct the stock. Then dismiss this item."
 )
 _LACKING_ACTION = "Reship or refund the units as lost, and correct the stock. Then dismiss this item."
 _UNPAID_ADDITION_ACTION = "The units are unpaid. First resolve the parcel's unpaid goods, then return to this item."
 _DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
 _UNDEDUCTED_ACTION = (
-    "If the recorded stock still includes these units, write them off. Then dismiss this item. The stock report shows "
-    "the units as a write-off, not as shipped."
+    "If the recorded stock still includes these units, write them off; if only some, count it. Then dismiss this item. "
+    "The stock report shows the units as a write-off, not as shipped."
 )
 
 

@@ -151,7 +151,13 @@ class OrderModel:
     def owed_surplus(self) -> Counter[int]:
         """Return the units that the order still has to ship, although they have left unplanned and will stay away."""
         kept = [parcel.surplus for parcel in self.parcels.values() if parcel.state not in ("lost", "returned")]
-        return (sum(kept, Counter[int]()) - self.unbilled_returns) & (self.ordered - self.cancelled - self.shipped())
+        away = sum(kept, Counter[int]()) - self.unbilled_returns
+        for bundle in self.placed.get("bundles", []):  # a part of a bundle cannot count as its shipment
+            recipe = {line: part["quantity"] for line, part in enumerate(bundle["components"], bundle["first"])}
+            whole = min(away[line] // each for line, each in recipe.items())
+            for line, each in recipe.items():
+                away[line] = whole * each
+        return away & (self.ordered - self.cancelled - self.shipped())
 
     def unpaid_surplus(self) -> list[Parcel]:
         """Return the parcels that were accepted as a shipment, and are neither captured nor settled."""

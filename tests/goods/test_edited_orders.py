@@ -6,11 +6,15 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import CheckRequested, Fulfillment, UnitsRenumbered
+from orderwright.domain.fulfillment.state import evolve
 from orderwright.domain.process.actions import ActionName, Condition
 from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.values import Units, add_units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.bundles.shop import BundleShop, sets
 from tests.clerk import Clerk
+from tests.domain.examples import NOON
 from tests.goods.purchase import by_sku
 
 ALL = {1: 3, 2: 1}
@@ -213,3 +217,19 @@ def test_a_box_can_hold_the_rest_of_a_bundle_after_two_edits_have_split_bundles(
     shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="cup", quantity=1)]))
     shop.do(c.ShipParcel("o1", parcel=1, lines={2: 1, 3: 1, 4: 1, 5: 1}))
     assert "unbilled-1" in shop.items()
+
+
+def test_a_renumbered_unit_leaves_only_one_of_the_checks_of_its_line():
+    old, new = (Units(line=line, sku="jug", quantity=1) for line in (3, 4))
+    check = CheckRequested(cause="addition", units=(old,), at=NOON)
+    parcel = Fulfillment(units=add_units([old], [old]), checks=(check, check))
+    parcel = evolve(parcel, UnitsRenumbered(before=(old,), after=(new,), at=NOON))
+    assert [check.units for check in parcel.checks] == [(new,), (old,)]
+
+
+def test_undeducted_units_can_be_counted_if_the_stock_includes_only_some(shop):
+    shop.submit()
+    shop.do(c.CancelOrder("o1"))
+    shop.order({"sku": "pot", "quantity": 1, "amount": 100}, order_id="o2")
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert names(shop, "check-1-1") == [ActionName.DISMISS, ActionName.WRITE_OFF_STOCK, ActionName.COUNT_STOCK]
