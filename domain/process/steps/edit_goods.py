@@ -174,7 +174,13 @@ def _change_parcel(
     spare = available.copy()
     gained = list[Units]()
     replaced = {origins[item.line] for item in cancelled}
-    for item in sorted(as_ordered(placed.bundles, needed), key=lambda item: origins[item.line] not in replaced):
+    products = {(origins[item.line], item.sku) for item in as_ordered(placed.bundles, cancelled)}
+
+    def priority(item: Units) -> tuple[bool, bool]:
+        """Several lines can have one origin. The one with the same product, as after a price change, comes first."""
+        return (origins[item.line], item.sku) not in products, origins[item.line] not in replaced
+
+    for item in sorted(as_ordered(placed.bundles, needed), key=priority):
         parts = [replace(part, sku=part.sku or item.sku) for part in component_units(placed.bundles, [(item.line, 1)])]
         recipe = by_sku(parts)
         useful = max(math.ceil(free[sku] / each) for sku, each in recipe.items())
