@@ -718,7 +718,16 @@ class Warehouse:
         sent = by_line(self.sent_units(view.order_id))
         charged = shipped_units(view) - sum(map(view.returns.claimed, view.fulfillments), Counter())
         back = [other.received() for other in view.returns.by_number.values() if other.is_unbilled()]
-        return item.outstanding() & (sent - charged - sum(back, Counter()))
+        accounted = charged + sum(back, Counter())
+        returning = item.outstanding() & (sent - accounted)
+        # A unit that was packed under a replaced line can count as its successor, which leaves another one unpaid.
+        reported = [box for box in self.boxes if box.reported and box.order_id == view.order_id]
+        unpaid = sum((box.goods for box in reported), Counter()) - by_sku(units_of(view, accounted + returning))
+        for units in units_of(view, item.outstanding() - returning):
+            quantity = min(units.quantity, unpaid[units.sku])
+            returning[units.line] += quantity
+            unpaid[units.sku] -= quantity
+        return +returning
 
     def _open_purchase(self):
         purchases = [purchase for purchase in self.purchases.values() if self.unshipped(purchase)]
