@@ -197,8 +197,8 @@ def _whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str
 def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Entry], begun: Counter[str]) -> None:
     """Take one order's units out of `free`, which is by SKU and warehouse: whole bundles first, then single units.
 
-    After an edit, a bundle's parts can have different places. `begun` counts, by warehouse, the order's bundles of which
-    it has reserved the earlier parts.
+    After an edit, a bundle's parts can have different places. `begun` counts, by warehouse, the order's bundles of
+    which it has reserved the earlier parts.
     """
     in_bundles = Counter[str]()
     needed = {entry.sku: entry.quantity for entry in entries}

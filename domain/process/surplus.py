@@ -65,7 +65,7 @@ def cancelled_surplus(view: OrderView) -> UnitsByParcel:
 
 
 def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:
-    """Return why the cancelled surplus cannot be charged, or else recorded as paid or written off, or an empty string."""
+    """Return why the cancelled surplus cannot be charged (or, without `charge`, settled), or an empty string."""
     if charge:
         is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
         is_unknown = view.payment.external_captures or view.process.settled or is_credit_refunded

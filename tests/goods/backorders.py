@@ -25,7 +25,7 @@ class Demand(NamedTuple):
 
 
 class Backorders:
-    """The unallocated stock by (warehouse, SKU), the orders' demand, and the queue of each SKU from the oldest order."""
+    """The unallocated stock by (warehouse, SKU), the orders' demand, and each SKU's queue, oldest first."""
 
     def __init__(self):
         self.free = Counter[tuple[str, str]]()

@@ -96,7 +96,7 @@ class Purchase:
         return sum((goods_in(self.line(number).sku, units) for number, units in quantities.items()), Counter())
 
     def value(self, quantities, added=None):
-        """Return the price of these quantities and of the lines in `added`. The first physical unit bears the shipping."""
+        """Return the price of these quantities and the `added` lines. The first physical unit incurs the shipping."""
         added = added or {}
         lines = self.lines | added
         quantities = quantities + Counter({number: line.quantity for number, line in added.items()})

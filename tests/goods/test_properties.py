@@ -1,4 +1,4 @@
-"""Random histories of the physical model, and seeded bugs that it must find. `python -m tests.goods` runs more seeds."""
+"""Random histories of the physical model, and seeded bugs that it must find. `python -m tests.goods` runs more."""
 
 from collections import Counter
 from contextlib import closing

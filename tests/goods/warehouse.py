@@ -113,7 +113,7 @@ class Truck:
 class Warehouse:
     """The goods, and the people who move them.
 
-    `unnoticed` is the net loss of each shelf that nobody has reported. `corrected` is the part that a count has covered.
+    `unnoticed` is the net loss of each shelf that nobody has reported. `corrected` is the part that counts covered.
     """
 
     def __init__(self, seed):
@@ -387,7 +387,7 @@ class Warehouse:
         return difference and self.do(c.AdjustStock(*shelf, difference, reason="count"))
 
     def enter_count(self):
-        """Enter a count that staff wrote down earlier. Only the latest applies, and only if the stock stays at 0 or more."""
+        """Enter a count that staff wrote down earlier. Only the latest applies, unless too few units remain."""
         if not self.count_sheets:
             return False
         count, unnoticed = self.count_sheets.pop(self.random.randrange(len(self.count_sheets)))
