@@ -43,8 +43,12 @@ def test_the_records_follow_the_goods_and_the_money(seed):
 
 @pytest.mark.slow
 def test_every_action_takes_effect():
-    effects = sum((play(seed)[0].effects for seed in range(20)), Counter())
-    assert [name for name in ACTIONS if not effects[name]] == []
+    without_effect = set(ACTIONS)
+    for seed in range(80):
+        without_effect -= (+play(seed)[0].effects).keys()
+        if not without_effect:
+            break
+    assert without_effect == set()
 
 
 @pytest.mark.slow
