@@ -154,12 +154,16 @@ class BackorderQueue:
     def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
         """Yield what each order can get: in total, or by warehouse if a bundle needs the units in one place."""
         free = self._unallocated()
+        displaced = 0
         for entry in self.entries():
             if not any(free.values()):
                 return
             only_at = entry.claim.only_at
-            by_warehouse = {warehouse: min(free.get(warehouse, 0), entry.quantity) for warehouse in only_at or free}
+            limit = entry.quantity + displaced
+            by_warehouse = {warehouse: min(free.get(warehouse, 0), limit) for warehouse in only_at or free}
             total = _reserve(free, entry.home, only_at, entry.quantity)
+            if entry.claim.bundle and len(free) > 1:  # it may take these units at another warehouse than `_reserve` did
+                displaced += total
             if total:
                 yield entry, by_warehouse if entry.claim.bundle else {"": total}
 

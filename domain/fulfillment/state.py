@@ -367,13 +367,12 @@ def _apply_removal(fulfillment: Fulfillment, event: UnitsTakenOut | ShortPicked 
 
 
 def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillment:
-    """Once all units of a line are back, only their write-off is in doubt: the parcel may have contained them."""
+    """Once all units of a shortage are back, only their write-off is in doubt: the parcel may have contained them."""
     missing = subtract_units(fulfillment.missing, event.units)
-    lines = {units.line for units in event.units} - {units.line for units in missing}
-    checks = [
-        replace(check, cause="count") if check.cause == "shortage" and check.units[0].line in lines else check
-        for check in fulfillment.checks
-    ]
+    checks = []
+    for check in fulfillment.checks:
+        is_back = common_units(check.units, event.units) and not common_units(check.units, missing)
+        checks.append(replace(check, cause="count") if check.cause == "shortage" and is_back else check)
     return replace(
         fulfillment,
         units=add_units(fulfillment.units, event.units),

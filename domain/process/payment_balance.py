@@ -140,8 +140,11 @@ def refund_limit(view: OrderView) -> int:
 def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
     credit -= returned_overpayment(view) if view.order.edits else 0
-    # An operator may have recorded an external capture as "paid elsewhere".
-    credit = max(0, credit - sum(amount.amount for amount in view.payment.settled.values()))
+    # An operator may have recorded an external capture as "paid elsewhere", but not the payment for an edit.
+    of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
+    external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
+    settled = sum(amount.amount for amount in view.payment.settled.values())
+    credit = max(0, credit - min(settled, external))
     return prepaid + credit - repaid(view) - unexplained_external_refunds(view, value_paid(view).currency)
 
 

@@ -84,11 +84,15 @@ def test_exactly_the_orders_that_can_get_more_are_woken():
         woken = queue.gainers(
             {name: ledger.version - versions[name] for name, ledger in ledgers.items()}, lambda *_: True
         )
-        assert [entry.order_id for entry in woken] == [
+        gainers = [
             order_id
             for order_id, share in walk(free, orders)[1].items()
             if any(units > before[1][order_id][source] for source, units in share.items())
         ]
+        # An older bundle can take its units at any warehouse, so a later one may be woken as a precaution.
+        later_bundles = [entry.order_id for entry in entries if entry.claim.bundle][1:]
+        precautions = set(later_bundles) - set(gainers)
+        assert [entry.order_id for entry in woken if entry.order_id not in precautions] == gainers
         assert list(queue.entries()) == entries
 
 

@@ -233,3 +233,14 @@ def test_undeducted_units_can_be_counted_if_the_stock_includes_only_some(shop):
     shop.order({"sku": "pot", "quantity": 1, "amount": 100}, order_id="o2")
     shop.do(c.ShipParcel("o1", parcel=1))
     assert names(shop, "check-1-1") == [ActionName.DISMISS, ActionName.WRITE_OFF_STOCK, ActionName.COUNT_STOCK]
+
+
+def test_goods_that_were_paid_elsewhere_do_not_reduce_the_refund_of_a_later_edit(shop):
+    shop.fill("south", urn=1)
+    shop.order({"sku": "cup", "quantity": 1, "amount": 1000}, {"sku": "urn", "quantity": 1, "amount": 100})
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.CollectPayment("o1", how="elsewhere"))
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="urn", amount=5000)], payment="tok_second"))
+    shop.do(c.CancelOrder("o1"))
+    assert shop.amounts("refunds") == shop.amounts("captures") != []

@@ -24,6 +24,9 @@ from orderwright.domain.process.steps import allocation, departures, stock_losse
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import ACTIONS, Warehouse
 
+SLOW_SEEDS = [*range(6, 80), 1380, 1894]
+"""The last two found a missed wake-up of waiting bundles, and a shortage check that ended too early."""
+
 
 def play(seed):
     model = Warehouse(seed)
@@ -35,7 +38,7 @@ def is_found(invariant):
     return any(text.startswith(invariant) for seed in range(300) for text in play(seed)[1])
 
 
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 80))])
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed)
     assert not violations, "\n".join([*model.log, *violations])
