@@ -205,10 +205,10 @@ def test_staff_see_personalization_and_ship_several_parcels(shop):
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
-def test_cancelled_parcels_that_left_are_charged_or_taken_back_even_after_an_erasure(shop):
+def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(shop):
     [report] = WAREHOUSE.shell_blocks_under("Report a parcel that left anyway")
-    for order_id in ("WEB-2004", "A-1001"):
-        shop.submit(order_id, customer_id="c-79")
+    for order_id, customer_id in {"WEB-2004": "c-78", "A-1001": "c-79"}.items():  # an erased token cannot be charged
+        shop.submit(order_id, customer_id=customer_id)
         shop.run(f"orders cancel {order_id}")
     shop.run("customers erase c-79 --reason request --yes")
     for order_id in ("WEB-2004", "A-1001"):  # the simulator does not track a refunded label

@@ -78,7 +78,9 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
     before = cli_snapshot(old)
 
     assert program.call("migrate", "up").code == 0
-    assert differences(before, cli_snapshot(program)) == []
+    rescheduled = ".orders.A-2.runs[0]."  # migration 0075 makes a backorder's job due at once
+    changed = {text.split()[0] for text in differences(before, cli_snapshot(program))}
+    assert changed == {f"{rescheduled}due_at", f"{rescheduled}wake_at"}
     assert program.call("replay", "--verify").code == 0
     resubmitted = program.call("submit", orders, "--json").json()
     assert (resubmitted["already_known"], resubmitted["accepted"]) == (len(ORDERS), 0)

@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 from msgspec import structs
-from tests.goods.editing_warehouse import EditingWarehouse
-from tests.goods.supplied_warehouse import CountingWarehouse
 
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
@@ -22,6 +20,7 @@ from orderwright.domain.order import OrderPlaced
 from orderwright.domain.reconciliation.transfers import TransferReconciler
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.serialization.codec import decode
+from tests.goods.warehouse import Warehouse
 from tests.returns.shop import ReturnsShop
 
 HISTORIES = json.loads(Path(__file__).with_name("wrong_histories.json").read_text(encoding="utf-8"))
@@ -162,12 +161,11 @@ def test_a_period_checks_a_transfer_that_left_before_it(shop):
 
 
 @pytest.mark.parametrize("seed", range(4))
-@pytest.mark.parametrize("kind", [EditingWarehouse, CountingWarehouse])
-def test_correct_orders_and_transfers_are_no_difference(kind, seed):
-    warehouse = kind(seed, bundles=seed % 2 == 1)
+def test_correct_orders_and_transfers_are_no_difference(seed):
+    warehouse = Warehouse(seed)
     with closing(warehouse.shop) as shop:
         start = shop.store.now()
-        warehouse.run(40)
+        assert warehouse.run() == []
         assert differences(shop) == differences(shop, start) == []
 
 
