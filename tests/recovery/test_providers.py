@@ -12,11 +12,13 @@ from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldReason
+from orderwright.domain.process.actions import Condition
 from orderwright.domain.process.hold_descriptions import hold_cause
 from orderwright.domain.process.payment_balance import balance
-from orderwright.domain.values import Address
+from orderwright.domain.values import Address, by_line
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.infrastructure.gateways.easypost import label_history
+from tests.clerk import Clerk, Facts
 from tests.domain.examples import POT
 from tests.recovery.shop import STRIPE
 from tests.servers.easypost import FakeEasyPost
@@ -41,6 +43,26 @@ def test_a_resubmitted_order_uses_its_payment_at_stripe(open_shop, restore, kind
     assert (shop.at_stripe(), shop.effects()) == (([4499], [500, 500]), effects)
 
 
+class Shipments(Facts):
+    """The warehouse's own list of the parcels that left before the restore."""
+
+    def __init__(self, shop, parcels):
+        self.shop, self.parcels = shop, parcels
+
+    def is_true(self, action):
+        return action.when is Condition.PARCEL_LEFT and self._unreported() is not None
+
+    def contents(self, _action):
+        return dict(by_line(self._unreported().units))
+
+    def tracking(self, _action):
+        return self._unreported().tracking
+
+    def _unreported(self):
+        reported = {parcel.tracking for parcel in self.shop.view("o1").fulfillments.values() if parcel.has_left()}
+        return next((parcel for parcel in self.parcels if parcel.tracking not in reported), None)
+
+
 @pytest.mark.parametrize("kind", ["checkout", "saved card", "prepaid"])
 @pytest.mark.parametrize("multicapture", [False, True])
 @pytest.mark.slow
@@ -54,12 +76,20 @@ def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_g
     shop.work()
     original, before = shop.store, (shop.at_stripe(), shop.effects())
     assert shop.closed("o1")
+    shipments = list(shop.view("o1").fulfillments.values())
     for head in shop.commit_positions()[1:]:
         shop.store = original
         restore(shop, (head, shop.clock.now))
         if shop.holds() == ["RECOVERY"]:
             shop.receive("pot", 1)
             shop.release()
+        if kind == "prepaid":  # no capture shows which goods have left, so the order asks for reports
+            Clerk(shop, Shipments(shop, shipments)).work_through("o1")
+            tracking = [parcel.tracking for parcel in shop.view("o1").fulfillments.values()]
+            assert tracking == [parcel.tracking for parcel in shipments], head
+            for number, parcel in shop.view("o1").fulfillments.items():
+                if not parcel.delivered:
+                    shop.do(c.RecordDelivery("o1", parcel=number, outcome="delivered"))
         view = shop.view("o1")
         assert (view.order.closed, balance(view).kept, shop.dead_letters()) == ("delivered", 4499, {}), head
         assert (shop.at_stripe(), shop.effects()) == before, head
