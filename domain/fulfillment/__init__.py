@@ -1,6 +1,7 @@
-"""The fulfillment aggregate (one parcel): its commands, events, state and decision function."""
+"""The fulfillment aggregate (one parcel): read its events, its state, then its commands."""
 
 from orderwright.domain.fulfillment.commands import (
+    DECIDER,
     Create,
     FulfillmentCommand,
     Record,
@@ -12,24 +13,16 @@ from orderwright.domain.fulfillment.commands import (
     RecordLabelRefused,
     RecordLabelVoided,
     RecordNotDone,
-    RecordPick,
-    RecordStandDown,
     RecordUndelivered,
-    ReportReady,
-    ReportShipped,
     ReportShortPick,
     SetDetails,
-    SplitOff,
     StandDown,
     StartHandOver,
     StartLabel,
     StartLabelRefund,
-    StartPick,
-    StartStandDown,
     TakeOut,
-    WithdrawPick,
+    decide,
 )
-from orderwright.domain.fulfillment.decider import DECIDER, decide
 from orderwright.domain.fulfillment.events import (
     CallNotDone,
     CheckCause,
@@ -74,6 +67,16 @@ from orderwright.domain.fulfillment.events import (
     UnitsRestored,
     UnitsSplitOff,
     UnitsTakenOut,
+)
+from orderwright.domain.fulfillment.picking import (
+    RecordPick,
+    RecordStandDown,
+    ReportReady,
+    ReportShipped,
+    SplitOff,
+    StartPick,
+    StartStandDown,
+    WithdrawPick,
 )
 from orderwright.domain.fulfillment.state import Call, Fulfillment, evolve
 

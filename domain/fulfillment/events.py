@@ -100,8 +100,10 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     paper_forms: int = 0
 
     def summary(self) -> str:
+        if not self.followed:
+            return "manual label"
         forms = ", needs paper customs forms" if self.paper_forms else ""
-        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}{forms}" if self.followed else "manual label"
+        return f"{self.carrier} {self.tracking}, {describe_cost(self.cost)}{forms}"
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
@@ -385,7 +387,8 @@ class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
 
     def without(self, units: tuple[Units, ...]) -> "UnitsRenumbered":
         """Return the moves that remain after those of `units`."""
-        before, after = [], []
+        before = []
+        after = []
         for old, new in zip(self.before, self.after, strict=True):
             for remaining in subtract_units([old], units):
                 before.append(remaining)

@@ -1,147 +1,162 @@
-"""Business rules for warehouse picking.
+"""The commands for a parcel in the warehouse, each with its rule: picks, splits and reports of a shipment.
 
-The rules cover requesting picks, cancelling picks, splitting parcels and recording shipments.
-
-They also handle two special cases: a warehouse reports the same shipment twice, or a warehouse reports that it shipped
-a parcel that was cancelled long ago.
+A warehouse can report the same shipment twice, or report that it shipped a parcel that was cancelled long ago.
 """
 
-from collections.abc import Sequence
+from datetime import datetime
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import events
 from orderwright.domain.fulfillment.commands import (
-    PickCommand,
-    RecordPick,
-    RecordStandDown,
-    ReportReady,
-    ReportShipped,
-    SplitOff,
-    StartPick,
-    StartStandDown,
-    WithdrawPick,
-)
-from orderwright.domain.fulfillment.events import (
-    COLLECTED,
-    UNTRACKED,
-    Delivered,
-    FulfillmentEvent,
-    HandedOver,
-    PickAccepted,
-    PickRefused,
-    PickStarted,
-    PickWithdrawn,
-    ReadyForPickup,
-    SentAnyway,
-    StandDownRefused,
-    StandDownStarted,
-    TrackingNamed,
-    UnitsSplitOff,
+    Events,
+    FulfillmentCommand,
+    call_key,
+    require_changeable,
+    require_not_cancelled,
 )
 from orderwright.domain.fulfillment.state import Fulfillment
-from orderwright.domain.values import subtract_units
+from orderwright.domain.values import Units, subtract_units
 
 
-def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one case per command
-    """Return the events that `command` produces; none if it was already applied.
+class StartPick(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record that the warehouse is about to be asked to ship the parcel by `due`. For `address`, see `StartLabel`."""
 
-    Raises `CommandRefused` if the current state does not allow the command.
+    due: datetime
+    at: datetime
+    address: int = 0
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if parcel.open or parcel.picking or parcel.handed_over:
+            return []
+        require_not_cancelled(parcel)
+        ordinal = parcel.picks + 1
+        key = call_key(parcel, f"pick:{ordinal}")
+        address = self.address if parcel.buys_label() else 0
+        return [events.PickStarted(key=key, ordinal=ordinal, due=self.due, at=self.at, address=address)]
+
+
+class RecordPick(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record the warehouse's response to a pick request. `refused` is its error code if it rejected the request."""
+
+    at: datetime
+    reference: str = ""
+    refused: str | None = None
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if parcel.open != "pick":
+            return []
+        if self.refused:
+            return [events.PickRefused(key=parcel.open_key, code=self.refused, at=self.at)]
+        return [events.PickAccepted(key=parcel.open_key, reference=self.reference, at=self.at)]
+
+
+class StartStandDown(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record that the warehouse is about to be asked to cancel the pick."""
+
+    at: datetime
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if parcel.open or not parcel.picking or parcel.leaving:
+            return []
+        ordinal = parcel.stand_downs + 1
+        key = call_key(parcel, f"stand-down:{ordinal}")
+        return [events.StandDownStarted(key=key, ordinal=ordinal, at=self.at)]
+
+
+class RecordStandDown(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record the warehouse's response to a pick cancellation. `refused` is its error code if it was too late."""
+
+    at: datetime
+    refused: str | None = None
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if parcel.open != "stand_down":
+            return []
+        if self.refused:
+            return [events.StandDownRefused(key=parcel.open_key, code=self.refused, at=self.at)]
+        return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
+
+
+class WithdrawPick(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record that the warehouse dropped the pick request because it cannot ship the parcel as requested."""
+
+    at: datetime
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if not parcel.picking:
+            return []
+        return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
+
+
+class SplitOff(FulfillmentCommand, frozen=True, kw_only=True):
+    """Remove units from the parcel to ship them separately. At least one unit must remain."""
+
+    units: tuple[Units, ...]
+    at: datetime
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        require_changeable(parcel)
+        remaining = subtract_units(parcel.units, self.units)
+        if not remaining:
+            raise CommandRefused("a parcel needs at least one unit", field="units")
+        return [events.UnitsSplitOff(units=self.units, at=self.at)]
+
+
+class ReportReady(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record that a parcel is ready for store pickup until `due`."""
+
+    due: datetime
+    by: str
+    at: datetime
+
+    def decide(self, parcel: Fulfillment) -> Events:
+        if parcel.ready_for_pickup or parcel.handed_over:
+            return []
+        return [events.ReadyForPickup(due=self.due, by=self.by, at=self.at)]
+
+
+class ReportShipped(FulfillmentCommand, frozen=True, kw_only=True):
+    """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label.
+
+    `unplanned` are the units that left although the parcel was cancelled or they had been removed from it.
     """
-    match command:
-        case StartPick():
-            return _start_pick(command, fulfillment)
-        case RecordPick():
-            return _record_pick(command, fulfillment)
-        case StartStandDown():
-            return _start_stand_down(command, fulfillment)
-        case RecordStandDown():
-            return _record_stand_down(command, fulfillment)
-        case WithdrawPick(at=at):
-            return [PickWithdrawn(key=fulfillment.open_key, at=at)] if fulfillment.picking else []
-        case SplitOff():
-            return _split_off(command, fulfillment)
-        case ReportReady():
-            return _report_ready(command, fulfillment)
-        case ReportShipped():
-            return _report_shipped(command, fulfillment)
 
+    tracking: str
+    carrier: str
+    by: str
+    at: datetime
+    unplanned: tuple[Units, ...] = ()
 
-def _start_pick(command: StartPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.open or fulfillment.picking or fulfillment.handed_over:
-        return []
-    if fulfillment.stood_down:
-        raise CommandRefused("the parcel was cancelled, so it can no longer be processed")
-    ordinal = fulfillment.picks + 1
-    key = f"{_fulfillment_id(fulfillment)}:pick:{ordinal}"
-    address = command.address if fulfillment.buys_label() else 0
-    return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at, address=address)]
+    def decide(self, parcel: Fulfillment) -> Events:
+        known = parcel.as_shipped()
+        tracking = self.tracking or known.tracking or ""
+        recorded: list[events.FulfillmentEvent] = []
+        if not (parcel.handed_over or parcel.stood_down):
+            recorded += self._hand_over(parcel, tracking)
+        if self.unplanned:
+            carrier = self.carrier
+            if not carrier and tracking == known.tracking:
+                carrier = known.carrier
+            sent = events.SentAnyway(tracking=tracking, carrier=carrier, by=self.by, at=self.at, units=self.unplanned)
+            recorded.append(sent)
+        return recorded
 
-
-def _record_pick(command: RecordPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.open != "pick":
-        return []
-    if command.refused:
-        return [PickRefused(key=fulfillment.open_key, code=command.refused, at=command.at)]
-    return [PickAccepted(key=fulfillment.open_key, reference=command.reference, at=command.at)]
-
-
-def _start_stand_down(command: StartStandDown, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.open or not fulfillment.picking or fulfillment.leaving:
-        return []
-    ordinal = fulfillment.stand_downs + 1
-    return [
-        StandDownStarted(key=f"{_fulfillment_id(fulfillment)}:stand-down:{ordinal}", ordinal=ordinal, at=command.at)
-    ]
-
-
-def _record_stand_down(command: RecordStandDown, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.open != "stand_down":
-        return []
-    if command.refused:
-        return [StandDownRefused(key=fulfillment.open_key, code=command.refused, at=command.at)]
-    return [PickWithdrawn(key=fulfillment.open_key, at=command.at)]
-
-
-def _split_off(command: SplitOff, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.stood_down or fulfillment.handed_over:
-        raise CommandRefused("the parcel was already shipped or cancelled, so it can no longer be changed")
-    if not subtract_units(fulfillment.units, command.units):
-        raise CommandRefused("a parcel needs at least one unit", field="units")
-    return [UnitsSplitOff(units=command.units, at=command.at)]
-
-
-def _report_ready(command: ReportReady, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.ready_for_pickup or fulfillment.handed_over:
-        return []
-    return [ReadyForPickup(due=command.due, by=command.by, at=command.at)]
-
-
-def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    shown = fulfillment.as_shipped()
-    tracking = command.tracking or shown.tracking or ""
-    carrier = command.carrier or (shown.carrier if tracking == shown.tracking else "")
-    sent = SentAnyway(tracking=tracking, carrier=carrier, by=command.by, at=command.at, units=command.unplanned)
-    planned = [] if fulfillment.handed_over or fulfillment.stood_down else _hand_over(command, tracking, fulfillment)
-    return [*planned, sent] if command.unplanned else planned
-
-
-def _hand_over(command: ReportShipped, tracking: str, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    if fulfillment.open:
-        raise CommandRefused(
-            "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"
-        )
-    key = f"{_fulfillment_id(fulfillment)}:shipped"
-    if not tracking and fulfillment.is_pickup():
-        return [HandedOver(key=key, scan_id=COLLECTED, at=command.at), Delivered(at=command.at)]
-    if not tracking and fulfillment.buys_label():
-        return [HandedOver(key=key, scan_id=UNTRACKED, at=command.at)]
-    if not tracking:
-        raise CommandRefused(
-            "Orderwright has no label for this parcel, so you must enter the tracking number", field="tracking"
-        )
-    new_tracking = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
-    handed_over = HandedOver(key=key, scan_id=tracking, at=command.at)
-    return [handed_over] if tracking == fulfillment.tracking else [new_tracking, handed_over]
-
-
-def _fulfillment_id(fulfillment: Fulfillment) -> str:
-    return fulfillment.created.fulfillment_id if fulfillment.created else ""
+    def _hand_over(self, parcel: Fulfillment, tracking: str) -> Events:
+        """Record the planned shipment. Only a store pickup or a warehouse's own label needs no tracking number."""
+        if parcel.open:
+            raise CommandRefused(
+                "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"
+            )
+        key = call_key(parcel, "shipped")
+        if not tracking:
+            if parcel.is_pickup():
+                return [events.HandedOver(key=key, scan_id=events.COLLECTED, at=self.at), events.Delivered(at=self.at)]
+            if parcel.buys_label():
+                return [events.HandedOver(key=key, scan_id=events.UNTRACKED, at=self.at)]
+            raise CommandRefused(
+                "Orderwright has no label for this parcel, so you must enter the tracking number", field="tracking"
+            )
+        handed_over = events.HandedOver(key=key, scan_id=tracking, at=self.at)
+        if tracking == parcel.tracking:
+            return [handed_over]
+        return [events.TrackingNamed(tracking=tracking, carrier=self.carrier, by=self.by, at=self.at), handed_over]

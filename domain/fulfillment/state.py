@@ -6,142 +6,93 @@ from typing import Literal, assert_never
 from msgspec import Struct
 from msgspec.structs import replace
 
-from orderwright.domain.fulfillment.events import (
-    CallNotDone,
-    CheckRequested,
-    ContentsConfirmed,
-    Delivered,
-    DeliveryWithdrawn,
-    Fate,
-    FulfillmentCreated,
-    FulfillmentEvent,
-    HandedOver,
-    HandOverRefused,
-    HandOverStarted,
-    LabelFailed,
-    LabelOutdated,
-    LabelPurchased,
-    LabelRefunded,
-    LabelRefundFailed,
-    LabelRefundStarted,
-    LabelStarted,
-    LabelVoided,
-    ParcelDetailsSet,
-    ParcelPacked,
-    ParcelUnpacked,
-    PickAccepted,
-    PickRefused,
-    PickStarted,
-    PickWithdrawn,
-    ReadyForPickup,
-    SentAnyway,
-    ShipmentAccepted,
-    ShortPicked,
-    StandDownRefused,
-    StandDownStarted,
-    StoodDown,
-    TrackingCorrected,
-    TrackingNamed,
-    Undelivered,
-    UnitsAdded,
-    UnitsRenumbered,
-    UnitsRestored,
-    UnitsSplitOff,
-    UnitsTakenOut,
-)
+from orderwright.domain.fulfillment import events
 from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
 
 class Fulfillment(Struct, frozen=True, kw_only=True):
-    """The current state of one parcel.
+    """The current state of one parcel. The class is exported, so its fields keep their names."""
 
-    - `units`: its current contents.
-    - `open`: the external call that was started and has no result yet.
-    - `picking`: a warehouse service or the pick list has the parcel. `pick` is the service's reference and `due` the
-      shipping deadline.
-    - `packed`: the units last recorded as being in the box. They differ from `units` if the parcel changed afterward,
-      and remain when it ships or is cancelled. Empty if the parcel was never packed, or was unpacked.
-    - `leaving`: the warehouse service could not cancel the pick.
-    - `followed`: the configured carrier can track the parcel.
-    - `is_numbered`: `tracking` is a real tracking number at `carrier`.
-    - `label_error`: the carrier's code if it rejected the latest label request.
-    - `voidable`, `voided`: the current label can be, or was, voided at the shipping provider.
-    - `paper_forms`: the number of customs forms to print with the last purchased label.
-    - `outdated`: the contents have changed since the current label was bought.
-    - `voidable_labels`: every voidable label that was bought for the parcel, oldest first.
-    - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
-
-    These fields describe how the goods differ from the plan:
-
-    - `removed`: the units that were once meant to ship in the parcel. `missing` are those that a shortage took. They
-      were written off, except for `intact`, the remaining components of their bundles.
-    - `last_units`: the contents just before the parcel was emptied or cancelled.
-    - `sent`: the units of `removed` that left anyway, and `sent_report` the first such event.
-    - `sent_anyway`: the parcel left although it is cancelled.
-    - `accepted`: the parcel's units left anyway and were accepted as its shipment.
-    - `checks`: all requested checks. The first `confirmed` of them no longer question the contents. The first
-      `repacked` were requested before staff last packed or unpacked the parcel.
-    - `packed_for`: the values of `labels` and `address` when staff last packed the parcel.
-    - `corrected`: an operator corrected the delivery outcome.
-    """
-
-    created: FulfillmentCreated | None = None
+    # The plan and the current contents
+    created: events.FulfillmentCreated | None = None
     units: tuple[Units, ...] = ()
+
+    # The external call that was started and has no result yet
     open: Call | None = None
     open_key: str = ""
     open_since: datetime | None = None
+
+    # The number of calls of each kind that were started
     labels: int = 0
-    address: int = 0
+    picks: int = 0
+    stand_downs: int = 0
+    hand_overs: int = 0
+    label_refunds: int = 0
+
+    # The shipping label
+    details: events.ParcelDetailsSet | None = None
+    address: int = 0  # the version of the shipping address on the label; see `LabelStarted`
+    label_error: str = ""  # the carrier's code if it rejected the latest label request
+    paper_forms: int = 0  # the number of customs forms to print with the last purchased label
+    voidable: bool = False  # staff can void the current label at the shipping provider
+    voided: bool = False
+    outdated: bool = False  # the contents have changed since the current label was bought
+    voidable_labels: tuple[events.LabelPurchased, ...] = ()  # every voidable label that was bought, oldest first
+    spare: str = ""  # the tracking number of a label that went unused because the parcel shipped with another
+    label_refund: Literal["done", "refused"] | None = None
+
+    # Tracking
     tracking: str | None = None
     carrier: str = ""
     tracking_url: str = ""
-    details: ParcelDetailsSet | None = None
-    label_error: str = ""
-    voidable: bool = False
-    paper_forms: int = 0
-    voided: bool = False
-    outdated: bool = False
-    voidable_labels: tuple[LabelPurchased, ...] = ()
-    picks: int = 0
-    picking: bool = False
+    followed: bool = True  # the configured carrier can track the parcel
+    is_numbered: bool = True  # `tracking` is a real tracking number at `carrier`
+
+    # Picking
+    picking: bool = False  # a warehouse service or the pick list has the parcel
     picking_since: datetime | None = None
-    pick: str = ""
-    due: datetime | None = None
-    packed: tuple[Units, ...] = ()
+    pick: str = ""  # the warehouse service's reference
+    due: datetime | None = None  # the deadline for shipping or for a store pickup
+    leaving: bool = False  # the warehouse service could not cancel the pick
+
+    # Packing, as staff last recorded it. The record stays when the parcel changes, ships or is cancelled.
+    packed: tuple[Units, ...] = ()  # empty if the parcel was never packed, or was unpacked
+    packed_for: tuple[int, int] = (0, 0)  # the values of `labels` and `address` at that time
+
+    # Store pickup
     ready_for_pickup: bool = False
-    last_ready: ReadyForPickup | None = None
-    ready_units: tuple[Units, ...] = ()
-    times_ready: int = 0
-    stand_downs: int = 0
-    leaving: bool = False
-    sent_anyway: bool = False
-    hand_overs: int = 0
+    last_ready: events.ReadyForPickup | None = None
+    ready_units: tuple[Units, ...] = ()  # the contents that were last ready; a requested check clears them
+    times_ready: int = 0  # the number of different contents that were ready
+
+    # The outcome: shipped and then delivered or not, or cancelled
     handed_over: bool = False
     left_at: datetime | None = None
-    followed: bool = True
-    is_numbered: bool = True
     delivered: bool = False
     delivered_at: datetime | None = None
-    undelivered: Fate | None = None
-    stood_down: bool = False
+    undelivered: events.Fate | None = None
+    corrected: bool = False  # an operator corrected the delivery outcome
+    stood_down: bool = False  # the parcel is cancelled
     cancelled_at: datetime | None = None
-    spare: str = ""
-    label_refunds: int = 0
-    label_refund: Literal["done", "refused"] | None = None
+
+    # Units that were once meant to ship in the parcel
     removed: tuple[Units, ...] = ()
-    missing: tuple[Units, ...] = ()
-    intact: tuple[Units, ...] = ()
-    last_units: tuple[Units, ...] = ()
-    sent: tuple[Units, ...] = ()
-    sent_report: SentAnyway | None = None
-    accepted: ShipmentAccepted | None = None
-    checks: tuple[CheckRequested, ...] = ()
-    confirmed: int = 0
-    repacked: int = 0
-    packed_for: tuple[int, int] = (0, 0)
-    corrected: bool = False
+    missing: tuple[Units, ...] = ()  # those of `removed` that a shortage took; written off, except for `intact`
+    intact: tuple[Units, ...] = ()  # those of `missing` that are the remaining components of their bundles
+    last_units: tuple[Units, ...] = ()  # the contents just before the parcel was emptied or cancelled
+
+    # Units that left against the plan
+    sent: tuple[Units, ...] = ()  # those of `removed` that left anyway
+    sent_report: events.SentAnyway | None = None  # the first report of that
+    sent_anyway: bool = False  # the parcel left although it is cancelled
+    accepted: events.ShipmentAccepted | None = None  # the units that left were accepted as the parcel's shipment
+
+    # Requests that a person checks the goods
+    checks: tuple[events.CheckRequested, ...] = ()
+    confirmed: int = 0  # this many of the first checks no longer question the contents
+    repacked: int = 0  # this many were requested before staff last packed or unpacked the parcel
 
     def is_pickup(self) -> bool:
         """Return whether the customer collects the parcel at the store."""
@@ -181,18 +132,21 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
             case _:
                 assert_never(self.open)
 
-    def uses_label(self, label: LabelPurchased) -> bool:
+    def uses_label(self, label: events.LabelPurchased) -> bool:
         """Return whether the parcel is still meant to ship with this label."""
         return label.tracking == self.tracking and not self.stood_down and self.open != "refund_label"
 
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
-        is_used = self.sent_anyway and self.sent and self.sent_report and self.sent_report.tracking == self.tracking
+        left_with_label = self.sent_report is not None and self.sent_report.tracking == self.tracking
+        is_used = self.sent_anyway and self.sent and left_with_label
         if self.label_refund or is_used:
             return ""
-        return (self.stood_down and self.tracking) or self.spare
+        if self.stood_down and self.tracking:
+            return self.tracking
+        return self.spare
 
-    def as_reported(self, event: SentAnyway) -> "Fulfillment":
+    def as_reported(self, event: events.SentAnyway) -> "Fulfillment":
         """Return a copy of a cancelled parcel with the tracking data of its actual shipment, for display.
 
         The aggregate's state keeps the original tracking number, which is needed to refund the unused label.
@@ -216,7 +170,9 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         """Return all units that left in the parcel, whether or not the customer is charged for them."""
         if self.accepted and self.sent:
             return self.sent
-        return add_units(self.units, self.sent) if self.handed_over else self.as_shipped().units
+        if self.handed_over:
+            return add_units(self.units, self.sent)
+        return self.as_shipped().units
 
     def reportable_units(self) -> tuple[Units, ...]:
         """Return the units that a report of the shipment may name: the contents, and all that were removed."""
@@ -230,8 +186,9 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     def needs_repacking(self) -> bool:
         """Return whether the parcel changed or was cancelled after it was packed, and is still in the warehouse."""
-        is_wrong = self.packed and (self.stood_down or by_line(self.packed) != by_line(self.units))
-        return bool(is_wrong or self.has_old_label()) and not self.has_left()
+        if not self.packed or self.has_left():
+            return False
+        return self.stood_down or by_line(self.packed) != by_line(self.units) or self.has_old_label()
 
     def has_old_label(self) -> bool:
         """Return whether the label or the address was replaced after the parcel was packed."""
@@ -246,207 +203,239 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         return self.handed_over or self.picking or self.open in {"hand_over", "pick", "stand_down"}
 
 
-def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
-    """Return the state after applying `event`."""
+def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
+    """Return the state after applying `event`. The cases are tried in order, so those of a usual parcel come first."""
+    parcel = fulfillment  # the argument's name is public
     match event:
-        case FulfillmentCreated():
-            return replace(fulfillment, created=event, units=event.units)
-        case UnitsTakenOut() | ShortPicked() | UnitsSplitOff():
-            return _apply_removal(fulfillment, event)
-        case UnitsRestored():
-            return _apply_restored(fulfillment, event)
-        case UnitsAdded():
-            return replace(fulfillment, units=add_units(fulfillment.units, event.units))
-        case UnitsRenumbered():
-            return _apply_renumbered(fulfillment, event)
-        case LabelOutdated():
-            details = replace(fulfillment.details, weight_g=0, size_cm=None) if fulfillment.details else None
-            return replace(fulfillment, outdated=bool(fulfillment.tracking and fulfillment.followed), details=details)
-        case LabelStarted(key=key, ordinal=ordinal, at=at, address=address):
-            return replace(fulfillment, open="label", open_key=key, open_since=at, labels=ordinal, address=address)
-        case LabelPurchased(tracking=tracking, carrier=carrier, followed=followed):
+        # The usual sequence, from the plan to the delivery
+        case events.FulfillmentCreated():
+            return replace(parcel, created=event, units=event.units)
+        case events.LabelStarted(key=key, ordinal=ordinal, at=at):
+            return replace(parcel, open="label", open_key=key, open_since=at, labels=ordinal, address=event.address)
+        case events.LabelPurchased():
+            return _apply_label_purchased(parcel, event)
+        case events.HandOverStarted():
+            return replace(parcel, open="hand_over", open_key=event.key, open_since=event.at, hand_overs=event.ordinal)
+        case events.HandedOver():
+            return replace(parcel, open=None, handed_over=True, left_at=event.at, picking=False)
+        case events.Delivered():
+            return replace(parcel, delivered=True, delivered_at=event.at)
+
+        # Picking and packing
+        case events.PickStarted(key=key, ordinal=ordinal, due=due, at=at):
+            address = event.address if parcel.buys_label() else parcel.address
+            return replace(parcel, open="pick", open_key=key, open_since=at, picks=ordinal, due=due, address=address)
+        case events.PickAccepted():
+            return replace(parcel, open=None, picking=True, picking_since=event.at, pick=event.reference)
+        case events.ParcelPacked():
+            packed_for = (parcel.labels, parcel.address)
+            return replace(parcel, packed=event.units, packed_for=packed_for, repacked=len(parcel.checks))
+        case events.ParcelUnpacked():
+            return replace(parcel, packed=(), repacked=len(parcel.checks))
+        case events.ReadyForPickup():
+            return _apply_ready(parcel, event)
+
+        # Changes to the contents
+        case events.UnitsTakenOut() | events.UnitsSplitOff():
+            return _without_units(parcel, event.units)
+        case events.ShortPicked():
+            parcel = _without_units(parcel, event.units)
+            missing = add_units(parcel.missing, event.units)
+            return replace(parcel, missing=missing, intact=add_units(parcel.intact, event.intact))
+        case events.UnitsRestored():
+            return _apply_restored(parcel, event)
+        case events.UnitsAdded():
+            return replace(parcel, units=add_units(parcel.units, event.units))
+        case events.UnitsRenumbered():
+            return _apply_renumbered(parcel, event)
+
+        # Cancellation
+        case events.StandDownStarted(key=key, ordinal=ordinal, at=at):
+            return replace(parcel, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
+        case events.PickWithdrawn():
+            return replace(parcel, open=None, picking=False, pick="", leaving=False, ready_for_pickup=False)
+        case events.StandDownRefused():
+            return replace(parcel, open=None, leaving=True)
+        case events.StoodDown():
             return replace(
-                fulfillment,
-                open=None,
-                tracking=tracking,
-                carrier=carrier,
-                followed=followed,
-                is_numbered=followed,
-                tracking_url=event.tracking_url,
-                voidable=event.voidable,
-                paper_forms=event.paper_forms,
-                voidable_labels=fulfillment.voidable_labels + ((event,) if event.voidable else ()),
-                label_error="",
-            )
-        case LabelFailed(code=code):
-            return replace(fulfillment, open=None, label_error=code)
-        case LabelVoided():
-            return replace(fulfillment, voided=True)
-        case ParcelDetailsSet():
-            return replace(fulfillment, details=event)
-        case HandOverRefused() | PickRefused() | CallNotDone():
-            return replace(fulfillment, open=None)
-        case PickStarted(key=key, ordinal=ordinal, due=due, at=at):
-            address = event.address if fulfillment.buys_label() else fulfillment.address
-            return replace(
-                fulfillment, open="pick", open_key=key, open_since=at, picks=ordinal, due=due, address=address
-            )
-        case PickAccepted(reference=reference, at=at):
-            return replace(fulfillment, open=None, picking=True, picking_since=at, pick=reference)
-        case ParcelPacked(units=units):
-            return replace(
-                fulfillment,
-                packed=units,
-                packed_for=(fulfillment.labels, fulfillment.address),
-                repacked=len(fulfillment.checks),
-            )
-        case ParcelUnpacked():
-            return replace(fulfillment, packed=(), repacked=len(fulfillment.checks))
-        case ReadyForPickup():
-            return _apply_ready(fulfillment, event)
-        case StandDownStarted(key=key, ordinal=ordinal, at=at):
-            return replace(fulfillment, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
-        case PickWithdrawn():
-            return replace(fulfillment, open=None, picking=False, pick="", leaving=False, ready_for_pickup=False)
-        case StandDownRefused():
-            return replace(fulfillment, open=None, leaving=True)
-        case TrackingNamed(tracking=tracking, carrier=carrier):
-            return _with_tracking(fulfillment, tracking, carrier)
-        case TrackingCorrected():
-            return _apply_tracking_corrected(fulfillment, event)
-        case SentAnyway(units=units):
-            sent, report = add_units(fulfillment.sent, units), fulfillment.sent_report or event
-            return replace(fulfillment, sent_anyway=fulfillment.stood_down, sent=sent, sent_report=report)
-        case ShipmentAccepted():
-            return _apply_accepted(fulfillment, event)
-        case CheckRequested():
-            return replace(fulfillment, checks=(*fulfillment.checks, event), ready_units=())
-        case ContentsConfirmed():
-            return replace(fulfillment, confirmed=len(fulfillment.checks))
-        case HandOverStarted(key=key, ordinal=ordinal, at=at):
-            return replace(fulfillment, open="hand_over", open_key=key, open_since=at, hand_overs=ordinal)
-        case HandedOver(at=at):
-            return replace(fulfillment, open=None, handed_over=True, left_at=at, picking=False)
-        case Delivered():
-            return replace(fulfillment, delivered=True, delivered_at=event.at)
-        case Undelivered(fate=fate):
-            return replace(fulfillment, undelivered=fate)
-        case DeliveryWithdrawn():
-            return replace(fulfillment, delivered=False, delivered_at=None, undelivered=None, corrected=True)
-        case StoodDown():
-            return replace(
-                fulfillment,
+                parcel,
                 stood_down=True,
                 cancelled_at=event.at,
                 picking=False,
-                removed=add_units(fulfillment.removed, fulfillment.units),
-                last_units=fulfillment.units or fulfillment.last_units,
+                removed=add_units(parcel.removed, parcel.units),
+                last_units=parcel.units or parcel.last_units,
             )
-        case LabelRefundStarted(key=key, ordinal=ordinal, at=at):
-            return replace(fulfillment, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
-        case LabelRefunded() | LabelRefundFailed():
-            if not (fulfillment.stood_down or fulfillment.spare or fulfillment.handed_over):
-                return replace(
-                    fulfillment, open=None, tracking=None, tracking_url="", voidable=False, voided=False, outdated=False
-                )
-            done = isinstance(event, LabelRefunded)
-            return replace(fulfillment, open=None, label_refund="done" if done else "refused")
+
+        # Labels that are corrected, replaced or refunded
+        case events.ParcelDetailsSet():
+            return replace(parcel, details=event)
+        case events.LabelVoided():
+            return replace(parcel, voided=True)
+        case events.LabelOutdated():
+            details = replace(parcel.details, weight_g=0, size_cm=None) if parcel.details else None
+            return replace(parcel, outdated=bool(parcel.tracking and parcel.followed), details=details)
+        case events.LabelRefundStarted(key=key, ordinal=ordinal, at=at):
+            return replace(parcel, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
+        case events.LabelRefunded():
+            return _end_label_refund(parcel, "done")
+        case events.LabelRefundFailed():
+            return _end_label_refund(parcel, "refused")
+
+        # Calls that had no effect
+        case events.LabelFailed():
+            return replace(parcel, open=None, label_error=event.code)
+        case events.HandOverRefused() | events.PickRefused() | events.CallNotDone():
+            return replace(parcel, open=None)
+
+        # Shipments that differ from the plan
+        case events.TrackingNamed():
+            return _with_tracking(parcel, event.tracking, event.carrier)
+        case events.TrackingCorrected():
+            return _apply_tracking_corrected(parcel, event)
+        case events.SentAnyway():
+            sent = add_units(parcel.sent, event.units)
+            return replace(parcel, sent_anyway=parcel.stood_down, sent=sent, sent_report=parcel.sent_report or event)
+        case events.ShipmentAccepted():
+            return _apply_accepted(parcel, event)
+        case events.CheckRequested():
+            return replace(parcel, checks=(*parcel.checks, event), ready_units=())
+        case events.ContentsConfirmed():
+            return replace(parcel, confirmed=len(parcel.checks))
+        case events.Undelivered():
+            return replace(parcel, undelivered=event.fate)
+        case events.DeliveryWithdrawn():
+            return replace(parcel, delivered=False, delivered_at=None, undelivered=None, corrected=True)
         case _:
             assert_never(event)
 
 
-def _apply_removal(fulfillment: Fulfillment, event: UnitsTakenOut | ShortPicked | UnitsSplitOff) -> Fulfillment:
+def _apply_label_purchased(parcel: Fulfillment, event: events.LabelPurchased) -> Fulfillment:
+    voidable_labels = (*parcel.voidable_labels, event) if event.voidable else parcel.voidable_labels
     return replace(
-        fulfillment,
-        units=subtract_units(fulfillment.units, event.units),
-        removed=add_units(fulfillment.removed, event.units),
-        missing=add_units(fulfillment.missing, event.units if isinstance(event, ShortPicked) else ()),
-        intact=add_units(fulfillment.intact, event.intact if isinstance(event, ShortPicked) else ()),
-        last_units=fulfillment.units,
+        parcel,
+        open=None,
+        tracking=event.tracking,
+        carrier=event.carrier,
+        followed=event.followed,
+        is_numbered=event.followed,
+        tracking_url=event.tracking_url,
+        voidable=event.voidable,
+        paper_forms=event.paper_forms,
+        voidable_labels=voidable_labels,
+        label_error="",
     )
 
 
-def _apply_restored(fulfillment: Fulfillment, event: UnitsRestored) -> Fulfillment:
-    """Once all units of a shortage are back, only their write-off is in doubt: the parcel may have contained them."""
-    missing = subtract_units(fulfillment.missing, event.units)
+def _apply_ready(parcel: Fulfillment, event: events.ReadyForPickup) -> Fulfillment:
+    if parcel.units != parcel.ready_units:
+        parcel = replace(parcel, ready_units=parcel.units, times_ready=parcel.times_ready + 1)
+    return replace(parcel, ready_for_pickup=True, due=event.due, last_ready=event)
+
+
+def _without_units(parcel: Fulfillment, units: tuple[Units, ...]) -> Fulfillment:
+    remaining = subtract_units(parcel.units, units)
+    return replace(parcel, units=remaining, removed=add_units(parcel.removed, units), last_units=parcel.units)
+
+
+def _apply_restored(parcel: Fulfillment, event: events.UnitsRestored) -> Fulfillment:
+    """Put missing units back into the parcel.
+
+    Once all units of a shortage are back, only their write-off is in doubt, because the parcel may have contained them.
+    The check of the shortage then becomes a check of the stock count.
+    """
+    missing = subtract_units(parcel.missing, event.units)
     checks = []
-    for check in fulfillment.checks:
+    for check in parcel.checks:
         is_back = common_units(check.units, event.units) and not common_units(check.units, missing)
-        checks.append(replace(check, cause="count") if check.cause == "shortage" and is_back else check)
+        if check.cause == "shortage" and is_back:
+            checks.append(replace(check, cause="count"))
+        else:
+            checks.append(check)
     return replace(
-        fulfillment,
-        units=add_units(fulfillment.units, event.units),
-        removed=subtract_units(fulfillment.removed, event.units),
+        parcel,
+        units=add_units(parcel.units, event.units),
+        removed=subtract_units(parcel.removed, event.units),
         missing=missing,
-        intact=common_units(fulfillment.intact, missing),
+        intact=common_units(parcel.intact, missing),
         checks=tuple(checks),
     )
 
 
-def _apply_ready(fulfillment: Fulfillment, event: ReadyForPickup) -> Fulfillment:
-    """`times_ready` counts the different contents that were ready. `ready_units` holds the last, until a check."""
-    units = fulfillment.units
-    times = fulfillment.times_ready + (units != fulfillment.ready_units)
-    return replace(
-        fulfillment, ready_for_pickup=True, due=event.due, last_ready=event, ready_units=units, times_ready=times
-    )
-
-
-def _apply_renumbered(fulfillment: Fulfillment, event: UnitsRenumbered) -> Fulfillment:
+def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Fulfillment:
     """Move everything that is known about the units to their new lines."""
     causes = {"shortage", "removal"} if event.were_removed else {"addition"}
-    checks, rest = [], event
-    for check in fulfillment.checks:  # several checks can question one line, and each unit moves only once
-        checks.append(replace(check, units=rest.apply_to(check.units)) if check.cause in causes else check)
-        rest = rest.without(check.units) if check.cause in causes else rest
-    fulfillment = replace(fulfillment, packed=event.apply_to(fulfillment.packed), checks=tuple(checks))
+    checks = []
+    remaining_moves = event  # several checks can question one line, and each unit moves only once
+    for check in parcel.checks:
+        if check.cause in causes:
+            checks.append(replace(check, units=remaining_moves.apply_to(check.units)))
+            remaining_moves = remaining_moves.without(check.units)
+        else:
+            checks.append(check)
+    parcel = replace(parcel, packed=event.apply_to(parcel.packed), checks=tuple(checks))
     if event.were_removed:
-        names = ("removed", "missing", "intact", "last_units")
-        return replace(fulfillment, **{name: event.apply_to(getattr(fulfillment, name)) for name in names})
-    details = fulfillment.details
+        return replace(
+            parcel,
+            removed=event.apply_to(parcel.removed),
+            missing=event.apply_to(parcel.missing),
+            intact=event.apply_to(parcel.intact),
+            last_units=event.apply_to(parcel.last_units),
+        )
+    details = parcel.details
     if details:
         customs = {entry.line: entry for entry in details.customs}
         for old, new in zip(event.before, event.after, strict=True):
-            if old.line in customs:
-                customs.setdefault(new.line, replace(customs[old.line], line=new.line))
+            if old.line in customs and new.line not in customs:
+                customs[new.line] = replace(customs[old.line], line=new.line)
         details = replace(details, customs=tuple(customs.values()))
-    outdated = fulfillment.outdated or event.outdates_label
-    units = event.apply_to(fulfillment.units)
-    ready_units = event.apply_to(fulfillment.ready_units)
-    return replace(fulfillment, units=units, ready_units=ready_units, details=details, outdated=outdated)
-
-
-def _with_tracking(fulfillment: Fulfillment, tracking: str, carrier: str) -> Fulfillment:
-    """Use a tracking number that is not from the purchased label, which therefore goes unused."""
     return replace(
-        fulfillment,
+        parcel,
+        units=event.apply_to(parcel.units),
+        ready_units=event.apply_to(parcel.ready_units),
+        details=details,
+        outdated=parcel.outdated or event.outdates_label,
+    )
+
+
+def _end_label_refund(parcel: Fulfillment, result: Literal["done", "refused"]) -> Fulfillment:
+    """Keep the result, unless the parcel has yet to ship. Then drop its label, so that a worker buys a new one."""
+    if parcel.stood_down or parcel.spare or parcel.handed_over:
+        return replace(parcel, open=None, label_refund=result)
+    return replace(parcel, open=None, tracking=None, tracking_url="", voidable=False, voided=False, outdated=False)
+
+
+def _with_tracking(parcel: Fulfillment, tracking: str, carrier: str) -> Fulfillment:
+    """Use a tracking number that is not from the purchased label, which therefore goes unused."""
+    purchased = parcel.tracking if parcel.followed else None
+    return replace(
+        parcel,
         tracking=tracking,
         carrier=carrier,
         followed=False,
         is_numbered=True,
-        spare=(fulfillment.followed and fulfillment.tracking) or fulfillment.spare,
+        spare=purchased or parcel.spare,
         tracking_url="",
         voided=False,
     )
 
 
-def _apply_tracking_corrected(fulfillment: Fulfillment, event: TrackingCorrected) -> Fulfillment:
-    if report := fulfillment.sent_report:
-        fulfillment = replace(fulfillment, sent_report=replace(report, tracking=event.tracking, carrier=event.carrier))
-    if fulfillment.sent_anyway:
-        return fulfillment
-    if event.tracking == fulfillment.tracking:
-        return replace(fulfillment, carrier=event.carrier)
-    if event.tracking == fulfillment.spare:  # the parcel left with the purchased label after all
-        return replace(fulfillment, tracking=event.tracking, carrier=event.carrier, followed=True, spare="")
-    return _with_tracking(fulfillment, event.tracking, event.carrier)
+def _apply_tracking_corrected(parcel: Fulfillment, event: events.TrackingCorrected) -> Fulfillment:
+    if report := parcel.sent_report:
+        parcel = replace(parcel, sent_report=replace(report, tracking=event.tracking, carrier=event.carrier))
+    if parcel.sent_anyway:
+        return parcel
+    if event.tracking == parcel.tracking:
+        return replace(parcel, carrier=event.carrier)
+    if event.tracking == parcel.spare:  # the parcel left with the purchased label after all
+        return replace(parcel, tracking=event.tracking, carrier=event.carrier, followed=True, spare="")
+    return _with_tracking(parcel, event.tracking, event.carrier)
 
 
-def _apply_accepted(fulfillment: Fulfillment, event: ShipmentAccepted) -> Fulfillment:
-    if event.tracking and event.tracking != fulfillment.tracking:
-        fulfillment = _with_tracking(fulfillment, event.tracking, event.carrier)
+def _apply_accepted(parcel: Fulfillment, event: events.ShipmentAccepted) -> Fulfillment:
+    if event.tracking and event.tracking != parcel.tracking:
+        parcel = _with_tracking(parcel, event.tracking, event.carrier)
     return replace(
-        fulfillment,
+        parcel,
         units=event.units,
         accepted=event,
         handed_over=True,
