@@ -19,7 +19,7 @@ from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
 from orderwright.domain.order.holds import NAME_FORMAT, RuleHold, is_valid_name
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 
 MAX_REASON_LENGTH = 200

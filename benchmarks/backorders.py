@@ -18,12 +18,12 @@ from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.api.context import Context
 from orderwright.application.api.orders import get_order
-from orderwright.application.commands.incoming_stock import ExpectStock
-from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.queries.promises import PromiseQuery
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.commands import ReceiveStock
+from orderwright.application.stock.incoming_stock import ExpectStock
+from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.promise_dates import Promise
+from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
 from tests.infrastructure.postgres.projections.helpers import catch_up

@@ -9,11 +9,11 @@ from collections import Counter
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.application.commands.payments import WithdrawRefund
+from orderwright.application.payments.commands import WithdrawRefund
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.actions import Action, ActionName
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.values import by_line
 from tests.domain.examples import OSLO
 

@@ -28,11 +28,11 @@ from mutmut.mutation.file_mutation import Mutation, create_mutations
 
 SOURCES = """
     domain/bundles.py domain/stock*.py domain/order/cancellation.py domain/order/editing.py domain/payment/*.py
-    domain/process/capture_amounts.py domain/process/edits.py domain/process/payment_balance.py
-    domain/process/promise_dates.py domain/process/surplus.py domain/process/warehouse_selection.py
-    domain/process/returns/settlement.py domain/process/steps/allocation.py domain/process/steps/edits.py
-    domain/process/steps/payments.py domain/process/steps/refunds.py domain/process/steps/stock_losses.py
-    application/commands/count_stock.py application/commands/edit_order.py application/commands/incoming_stock.py
+    domain/process/payments/capture_amounts.py domain/process/edits/rules.py domain/process/payments/balance.py
+    domain/process/stock/promise_dates.py domain/process/shipping/surplus.py domain/process/core/warehouse_selection.py
+    domain/process/returns/settlement.py domain/process/stock/allocation.py domain/process/edits/steps.py
+    domain/process/payments/steps.py domain/process/payments/refunds.py domain/process/stock/stock_losses.py
+    application/stock/count_stock.py application/orders/edit_order.py application/stock/incoming_stock.py
     application/commands/stock_changes.py
 """
 TESTS = """

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.domain.process.actions import Action, ActionName
+from orderwright.domain.process.core.actions import Action, ActionName
 from tests.clerk import Clerk
 from tests.returns.shop import ReturnsShop
 

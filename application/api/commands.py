@@ -11,10 +11,10 @@ from orderwright.application.api.context import Context
 from orderwright.application.api.operation import MAX_INTEGER, Id, Number, Operation
 from orderwright.application.api.scopes import Scope
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult, Effect, Status, TooLate
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
 from orderwright.application.commands.validation import Lines
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.shipping import CustomsEntry

@@ -17,8 +17,8 @@ from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModelRouter
-from orderwright.application.queries.promises import PromiseQuery
 from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.errors import PermissionDenied
 
 if TYPE_CHECKING:

@@ -30,12 +30,12 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.edits import revision
-from orderwright.domain.process.payment_balance import balance
-from orderwright.domain.process.promise_dates import Promise
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.edits.rules import revision
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.returns import eligibility
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.values import Units, by_line
 
 if TYPE_CHECKING:

@@ -19,25 +19,25 @@ from orderwright.application.api.models import FulfillmentStatus, Order, OrderSt
 from orderwright.application.api.operation import Id, Number, Operation, stored_id
 from orderwright.application.api.order_response import ORDER_STATUSES, Returnable, build_order
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.flag_shop_change import FlagShopChange
-from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import (
+from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.payments.commands import (
     ChangePaymentToken,
     CollectPayment,
     RecordRefundBounced,
     RefundOrder,
     WithdrawRefund,
 )
-from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.returns.eligibility import shipped_parcels
-from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.streams import order_id_of
 
 _STAGES = {status: stage for stage, status in ORDER_STATUSES.items()}

@@ -14,10 +14,10 @@ from orderwright.application.api.models import IncomingStock, Page, Stock, Stock
 from orderwright.application.api.operation import Id, Operation, stored_id
 from orderwright.application.api.scopes import Scope
 from orderwright.application.bundles.stock import bundle_levels, complete_bundles
-from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.projections.query_interface import DeliveryRow, StockRow
-from orderwright.application.queries.stock import StockQuery
+from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.stock.queries import StockQuery
 from orderwright.domain.id_encoding import decode_id, encode_id
 
 _SortKey = Annotated[str, msgspec.Meta(pattern=r"^[\w.%-]+$")]

@@ -2,8 +2,8 @@
 
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.scopes import Scope
-from orderwright.application.commands.count_stock import CountStock
-from orderwright.application.commands.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
+from orderwright.application.stock.count_stock import CountStock
+from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 
 COMMANDS = (
     command_operation(CountStock, "/stock/{sku}/count", Scope.WAREHOUSE),

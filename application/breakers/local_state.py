@@ -15,7 +15,7 @@ from datetime import datetime
 from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 
 JobId = tuple[object, int]
 

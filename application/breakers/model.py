@@ -19,7 +19,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from orderwright.application.breakers.outliers import FailingOrder
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 NEVER = datetime(1970, 1, 1, tzinfo=UTC)
 

@@ -10,7 +10,7 @@ from orderwright.application.breakers.outage_retry_exemption import ExcludeOutag
 from orderwright.application.breakers.shared_breakers import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.state_machine import apply, expire_override
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
 MAX_BACKLOG_COUNT = 100_000
 

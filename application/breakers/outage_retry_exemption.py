@@ -15,8 +15,8 @@ from typing import Protocol
 import structlog
 
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.job_dependencies import jobs_calling
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import jobs_calling
 
 log = structlog.get_logger()
 

@@ -57,8 +57,8 @@ from orderwright.domain.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
 log = structlog.get_logger()
 

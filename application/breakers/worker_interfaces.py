@@ -7,7 +7,7 @@ Implementations must be thread-safe. A `dependency` argument is the name of an e
 
 from typing import Protocol
 
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 
 
 class Gate(Protocol):

@@ -17,7 +17,7 @@ from orderwright.application.submission.schema import MAX_AMOUNT, MAX_QUANTITY
 from orderwright.domain.bundles import Component, Recipe, Recipes
 from orderwright.domain.errors import CommandRefused, NotFound
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
-from orderwright.domain.process.warehouse_selection import WarehouseSetup, suppliers_by_sku
+from orderwright.domain.process.core.warehouse_selection import WarehouseSetup, suppliers_by_sku
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import stock_stream
 

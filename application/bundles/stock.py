@@ -8,7 +8,7 @@ from orderwright.application.projections.query_interface import StockRow
 from orderwright.domain.bundles import Recipe
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.steps.context import StockBook
+from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.stock import StockAdjusted, StockReceived
 from orderwright.domain.streams import warehouse_and_sku
 

@@ -18,7 +18,7 @@ from orderwright.domain.bundles import Recipe, as_ordered, component_units, requ
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.context import Changes, Context, after, require_placed
+from orderwright.domain.process.core.context import Changes, Context, after, require_placed
 from orderwright.domain.values import Units
 
 T = TypeVar("T")

@@ -44,10 +44,10 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.allocation import backordered_stock, update_reservations
-from orderwright.domain.process.steps.context import after, at_all_warehouses, require_placed
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.context import after, at_all_warehouses, require_placed
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
 
 MAX_ATTEMPTS = 10
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry

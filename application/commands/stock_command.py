@@ -11,7 +11,7 @@ from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.domain import id_encoding
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.steps.context import StockBook
+from orderwright.domain.process.core.context import StockBook
 from orderwright.domain.streams import stock_stream
 
 BATCH_SIZE = 1_000

@@ -17,12 +17,12 @@ from orderwright.application.commands.result import (
     StockChange,
     require_effect,
 )
-from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.commands.stock_changes import Booking, StockAddition, StockLoss, needs_orders
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand, StockContext
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.stock.commands import ReceiveStock
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id

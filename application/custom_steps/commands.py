@@ -12,10 +12,10 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import signals
 from orderwright.domain.process.custom_steps.progress import is_undoing, tasks
-from orderwright.domain.process.steps.context import Changes
-from orderwright.domain.process.steps.custom_steps import record
+from orderwright.domain.process.custom_steps.steps import record
 
 
 @dataclass(frozen=True, kw_only=True)

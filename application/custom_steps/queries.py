@@ -16,9 +16,9 @@ from orderwright.application.ports.store import EventReader
 from orderwright.domain.custom_steps.state import Status
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import Task
-from orderwright.domain.process.jobs import JobKey, Step
 
 PAGE_SIZE = 200
 

@@ -13,9 +13,9 @@ from orderwright.domain.bundles import as_ordered, rest_of_bundles
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.returns.eligibility import units_of
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money, by_line
 

@@ -11,25 +11,25 @@ from unicodedata import normalize
 
 from orderwright.application.commands.command import with_skus
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.commands.result import Status
 from orderwright.application.customer_page.content import Item, OrderContent, items, order_content
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.queries.promises import PromiseQuery
 from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderClosed, Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.returns import ReturnEvent, ReturnReason
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.values import by_line

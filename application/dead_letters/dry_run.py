@@ -19,9 +19,9 @@ from orderwright.domain.errors import CommandRefused, OrderwrightError
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import CallCustomStep
 from orderwright.domain.process import OrderView, StepRetried, steps
-from orderwright.domain.process.job_descriptions import describe_job
-from orderwright.domain.process.jobs import Job, JobKey
+from orderwright.domain.process.core.jobs import Job, JobKey
 from orderwright.domain.process.steps import Context
+from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.values import Money
 
 

@@ -19,8 +19,8 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView, Policy, StepDiscarded, StepRestored, StepRetried
-from orderwright.domain.process.job_descriptions import describe_job
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.streams import is_stock_stream
 

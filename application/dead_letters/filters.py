@@ -21,7 +21,7 @@ from orderwright.application.ports.dead_letters import DeadLetterState, Filter, 
 from orderwright.application.time_input import parse_time
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 ANY = "any"
 _TERM = re.compile(r"([a-z_]+)(!=|!~|=|~)(.*)", re.DOTALL)

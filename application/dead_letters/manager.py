@@ -48,9 +48,9 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.steps import Context, StockBook
-from orderwright.domain.process.warehouse_selection import Warehouse
 from orderwright.domain.streams import dead_letter_stream
 
 MAX_ATTEMPTS = 10

@@ -9,11 +9,11 @@ from orderwright.domain.dead_letter_events import DeadLetterEvent
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import task_of
-from orderwright.domain.process.job_descriptions import describe_job
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
+from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
 from orderwright.domain.streams import dead_letter_stream
 

@@ -8,7 +8,7 @@ from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import LimitCause, SaturatedService
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.domain.process.jobs import StepQueueStats
+from orderwright.domain.process.core.jobs import StepQueueStats
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.domain.process.job_dependencies import JobFilter, jobs_not_calling
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import JobFilter, jobs_not_calling
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.operator_actions import BreakerControl

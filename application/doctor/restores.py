@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 
 LONGEST_FAILOVER = timedelta(minutes=10)
 REMINDER_PERIOD = timedelta(days=7)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import JobDiagnosis
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 STALL_AFTER_S = 60.0
 

@@ -40,16 +40,16 @@ from orderwright.application.ports.store import (
 )
 from orderwright.domain.outside import LostCalls, ParcelAccepted
 from orderwright.domain.process import OrderView, Policy, steps
+from orderwright.domain.process.core.context import at_all_warehouses
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.custom_steps.progress import blocks
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.promise_dates import PromiseRules
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.orders.notifications import needs_promise_date
+from orderwright.domain.process.recovery import stock_to_record
 from orderwright.domain.process.steps import Context, StockBook
-from orderwright.domain.process.steps.allocation import backordered_stock
-from orderwright.domain.process.steps.context import at_all_warehouses
-from orderwright.domain.process.steps.notifications import needs_promise_date
-from orderwright.domain.process.steps.recovery import stock_to_record
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.stock.allocation import backordered_stock
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.streams import category_of, require_order_id, stock_stream, warehouse_and_sku
 
 MAX_UNCACHED_STREAMS = 200

@@ -20,7 +20,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.jobs import DesiredJob, JobKey
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey
 from orderwright.domain.streams import require_order_id
 
 PAGE = 500

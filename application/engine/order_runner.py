@@ -20,12 +20,12 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, StepFailed, steps
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.custom_steps.progress import task_of
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.orders.notifications import needs_promise_date
 from orderwright.domain.process.steps import Context, StepResult
-from orderwright.domain.process.steps.allocation import update_reservations
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.notifications import needs_promise_date
+from orderwright.domain.process.stock.allocation import update_reservations
 from orderwright.domain.streams import is_stock_stream
 
 

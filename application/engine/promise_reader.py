@@ -5,7 +5,8 @@ from collections.abc import Collection, Sequence
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import EventStore, StockStore
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.promise_dates import (
+from orderwright.domain.process.steps import StockBook
+from orderwright.domain.process.stock.promise_dates import (
     Arrival,
     Place,
     Promise,
@@ -15,7 +16,6 @@ from orderwright.domain.process.promise_dates import (
     awaited_skus,
     promise,
 )
-from orderwright.domain.process.steps import StockBook
 from orderwright.domain.streams import stock_stream
 
 

@@ -16,7 +16,7 @@ from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventReader
 from orderwright.domain.process import OrderView, Policy, extend, order_stream, payment_stream
-from orderwright.domain.process.payment_sync import reverses_payment
+from orderwright.domain.process.payments.sync import reverses_payment
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
 
 

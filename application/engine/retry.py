@@ -33,9 +33,9 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.job_dependencies import dependency_of
-from orderwright.domain.process.jobs import Job, Step
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 MAX_CRASHES = 5
 OVER_BUDGET_DELAY_S = 20.0  # approximate delay of retries over the budget; long enough for a circuit breaker to open

@@ -12,7 +12,7 @@ from orderwright.application.ports.encryption import Decryptor
 from orderwright.domain import errors, outside
 from orderwright.domain.outside_text import PLACEHOLDER, ExplainedRefusal, is_code, split_quote
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey
 
 MAX_LENGTH = 2_000
 _OWN_RISK_REASON = "billed elsewhere"

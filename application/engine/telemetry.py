@@ -11,8 +11,8 @@ from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.outside import Answer, CustomStepResult, PaymentDeclined, Refused
-from orderwright.domain.process.job_dependencies import dependency_of
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 CALL_OUTCOMES = ("ok", "declined", "rate_limited", "unavailable", "unknown", "error")
 JOB_OUTCOMES = ("completed", "waiting", "retry", "dead_letter")

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, tzinfo
 
-from orderwright.application.commands.flag_shop_change import FlagShopChange
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.imports.converted_batch import ConvertedBatch, ValidOrder
@@ -19,12 +18,13 @@ from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcom
 from orderwright.application.intake.imported_orders import ImportedOrders, ShopReference, is_from_other_shop
 from orderwright.application.intake.submit_file import Acceptor, Stop, SubmitSettings, store_with_retries
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
+from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.submission import FieldError, content_hash
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldPlaced, OrderClosed, OrderPlaced
 from orderwright.domain.process import order_stream
-from orderwright.domain.process.events import ShopChange
+from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.streams import require_order_id
 
 _OTHER_SHOP = FieldError(

@@ -26,8 +26,8 @@ from orderwright.application.submission import FieldError, Refusal
 from orderwright.application.submission.schema import EMAIL_PATTERN, MAX_PARTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import MAX_ID_LENGTH, validate_id
-from orderwright.domain.process.events import ShopChange
-from orderwright.domain.process.shop_changes import UNPAID_SUFFIX
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.shops.changes import UNPAID_SUFFIX
 
 REMOVED_LINE_STATUSES = frozenset({"restocked", "not_eligible", "removed", "cancelled", "canceled", "refunded"})
 

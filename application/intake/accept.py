@@ -35,8 +35,8 @@ from orderwright.domain.bundles import Recipes
 from orderwright.domain.errors import CommandRefused, IntakeClosed, Poison, StoreUnavailable
 from orderwright.domain.order import Order, OrderPlaced, PlaceOrder
 from orderwright.domain.process import OrderView, Policy, order_stream, react
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.context import Changes, after
+from orderwright.domain.process.core.context import Changes, after
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import require_order_id
 from orderwright.domain.values import Money
 

@@ -19,8 +19,8 @@ from orderwright.application.returns.queries import replacement_links
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import FulfillmentPlanned, OrderPlaced
 from orderwright.domain.order.state import has_backordered_units
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.promise_dates import PromiseRules
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.streams import is_stock_stream, order_id_of, order_stream
 from orderwright.domain.values import by_line
 

@@ -18,7 +18,7 @@ from typing import Protocol
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
-from orderwright.domain.process.jobs import DeadLetter, JobKey
+from orderwright.domain.process.core.jobs import DeadLetter, JobKey
 
 BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""

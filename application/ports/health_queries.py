@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Literal, NamedTuple, Protocol
 
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 
 PoolerStatus = Literal["none", "passed by", "in the way"]
 LimitCause = Literal["setting", "ceiling", "growing", "latency", "rejections", "failures", "worker"]

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 
 NO_STREAM = 0

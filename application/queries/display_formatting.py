@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 
 from orderwright.domain.money_formatting import format_money as money
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.values import Money
 

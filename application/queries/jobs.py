@@ -8,7 +8,7 @@ from orderwright.application.ports.health_queries import JobCounts, JobDiagnosis
 from orderwright.application.ports.store import QueryStore
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import JobRow
+from orderwright.domain.process.core.jobs import JobRow
 
 
 class _Diagnosis(JobDiagnosis, OrderDiagnosis, Protocol): ...

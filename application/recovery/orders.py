@@ -25,11 +25,10 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Answer, FindLostCalls, ListedCall, LostCalls, Pending
-from orderwright.domain.process import OrderView, RecoveryChecked, react
-from orderwright.domain.process.restore import Restore
-from orderwright.domain.process.steps import recovery
-from orderwright.domain.process.steps.context import Changes, require_placed
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process import OrderView, RecoveryChecked, react, recovery
+from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.streams import order_of_key
 
 LOOK_BACK = timedelta(days=7)

@@ -16,8 +16,8 @@ from orderwright.domain import returns
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import major_units
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.streams import order_id_of
 from orderwright.domain.values import Units

@@ -21,8 +21,8 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced, RiskAssessed
 from orderwright.domain.order.holds import RuleHold, rule_holds
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.custom_steps import current_subject
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.custom_steps.steps import current_subject
 from orderwright.domain.streams import require_order_id
 
 

@@ -22,8 +22,8 @@ from orderwright.application.submission import parse_note
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
+from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.returns import eligibility, restocking
-from orderwright.domain.process.steps.context import Changes, on_returns
 from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Units, by_line
 

@@ -10,9 +10,9 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, stock_stream
-from orderwright.domain.process.goods_checks import added_units
+from orderwright.domain.process.core.context import Changes, on_box, on_returns
 from orderwright.domain.process.returns import eligibility, restocking
-from orderwright.domain.process.steps.context import Changes, on_box, on_returns
+from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.returns import ParcelProblem
 from orderwright.domain.values import by_line
 

@@ -6,14 +6,14 @@ from datetime import datetime
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.projections.query_interface import ReadModels
-from orderwright.application.queries.order_detail import order_events
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.returns import ReplacementLinked, Resolution, ReturnStatus
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, by_line

@@ -7,18 +7,18 @@ from dataclasses import dataclass, field
 import msgspec
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
-from orderwright.application.commands.orders import with_address
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import one_of, positive
+from orderwright.application.orders.commands import with_address
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process.core.context import Changes, require_placed
 from orderwright.domain.process.returns.replacement import Replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
-from orderwright.domain.process.steps.context import Changes, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
 

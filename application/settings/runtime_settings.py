@@ -17,8 +17,8 @@ from pydantic_core import PydanticCustomError
 from orderwright.application.ports.settings_store import Revision, Value
 from orderwright.application.settings.startup_settings import ALIASES, RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES
 
 OVERRIDABLE = (
     "attempts",

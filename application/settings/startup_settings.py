@@ -37,7 +37,7 @@ from orderwright.application.settings.warehouse_settings import (
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PREFIX = "ORDERWRIGHT_"

@@ -6,7 +6,6 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 
-from orderwright.application.commands import money_effects
 from orderwright.application.commands.command import (
     CommandContext,
     OrderCommand,
@@ -17,17 +16,18 @@ from orderwright.application.commands.command import (
 )
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
+from orderwright.application.payments import money_effects
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
-from orderwright.domain.process.goods_checks import questioned_units, shipping_notice
-from orderwright.domain.process.steps import departures, picking
-from orderwright.domain.process.steps.context import Changes, on_fulfillment, on_order, parcel_stock
-from orderwright.domain.process.steps.recovery.goods import with_count_check
-from orderwright.domain.process.surplus import owed_surplus, unbilled_surplus
+from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, parcel_stock
+from orderwright.domain.process.recovery.goods import with_count_check
+from orderwright.domain.process.shipping import departures, picking
+from orderwright.domain.process.shipping.goods_checks import questioned_units, shipping_notice
+from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 from orderwright.domain.values import by_line
 

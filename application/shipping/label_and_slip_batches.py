@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.queries.order_detail import order_events
 from orderwright.application.shipping.batch_types import (
     PrintBatch,
     Selection,
@@ -26,8 +26,8 @@ from orderwright.application.shipping.parcel_barcodes import barcode_number
 from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id, validate_id
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.departures import require_parcel
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.streams import fulfillment_stream
 
 

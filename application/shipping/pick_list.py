@@ -7,19 +7,19 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decryptor, KeyStore
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.queries.order_detail import order_events
 from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.goods_checks import questioned_units
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.surplus import owed_surplus
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.goods_checks import questioned_units
+from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.values import Address, Units, by_line, subtract_units
 
 if TYPE_CHECKING:

@@ -24,8 +24,8 @@ from orderwright.application.shipping.pick_list import (
     pick_list_entry,
 )
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.order_view import OrderView
 
 PAGE_SIZE = 100
 SORT_KEYS = ("placed", "due", "order", "service", "units", "warehouse")

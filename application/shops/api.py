@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple, Protocol
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.order_conversion import ExportedOrder
-from orderwright.domain.process.shop_connection import ShopLine, ShopStatus
+from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 
 
 class ChangePage(NamedTuple):

@@ -7,7 +7,7 @@ from typing import TypeVar
 from orderwright.application.breakers.worker_interfaces import Breakers
 from orderwright.application.shops.api import ShopApi
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 
 T = TypeVar("T")
 

@@ -5,9 +5,9 @@ import re
 import orjson
 from msgspec import structs
 
-from orderwright.application.commands.orders import ChangeAddress
 from orderwright.application.imports.addresses import shipping_address
 from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.orders.commands import ChangeAddress
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, to_submission
 from orderwright.application.shops.draft import Draft
@@ -16,8 +16,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Service
 from orderwright.domain.personal import Person
-from orderwright.domain.process.shop_changes import can_still_ship
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Address, Money
 
 

@@ -13,9 +13,9 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView, process_stream
-from orderwright.domain.process.shop_changes import can_still_ship
-from orderwright.domain.process.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
-from orderwright.domain.process.steps.context import Changes, after, on_order, require_placed
+from orderwright.domain.process.core.context import Changes, after, on_order, require_placed
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import OrderLine, Units, by_line
 
 

@@ -9,9 +9,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from unicodedata import normalize
 
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
 from orderwright.application.shops.draft import Draft
@@ -22,7 +22,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.order import CancelReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine
-from orderwright.domain.process.shop_connection import ShopLine
+from orderwright.domain.process.core.shop_connection import ShopLine
 from orderwright.domain.values import add_units, subtract_units
 
 

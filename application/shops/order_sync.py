@@ -9,8 +9,8 @@ from typing import NamedTuple
 from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
-from orderwright.application.commands.orders import ReleaseOrder
 from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.orders.commands import ReleaseOrder
 from orderwright.application.shops import details, lines, refunds, shipments
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.conversion import unreadable_amounts
@@ -21,10 +21,10 @@ from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldRele
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.order_problems import money_owed
-from orderwright.domain.process.shop_changes import can_still_ship, open_conflicts
-from orderwright.domain.process.shop_connection import STATUS_HOLD, ShopRefundRecorded
-from orderwright.domain.process.steps.context import Changes, parcel_stock
+from orderwright.domain.process.attention.order_problems import money_owed
+from orderwright.domain.process.core.context import Changes, parcel_stock
+from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopRefundRecorded
+from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 
 ENDED = frozenset({"cancelled", "refunded", "trashed"})
 _BUSY = "edited in the shop while another change is in progress"

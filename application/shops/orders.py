@@ -6,7 +6,6 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, timedelta
 
-from orderwright.application.commands.add_comment import AddComment
 from orderwright.application.commands.command import CommandContext
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.batches import batches
@@ -19,6 +18,7 @@ from orderwright.application.intake.imported_orders import (
     is_from_other_shop,
     times_conflict,
 )
+from orderwright.application.orders.add_comment import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import OrderSnapshot
@@ -32,8 +32,8 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.shop_connection import ShopOrderRead
-from orderwright.domain.process.steps.context import Changes, require_placed
+from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.shop_connection import ShopOrderRead
 from orderwright.domain.values import Money
 
 FollowUp = Callable[[OrderView], Changes]

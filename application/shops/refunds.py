@@ -5,11 +5,13 @@ from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process import MoneyOwedSettled, OrderView, edits, non_gateway_refunds
+from orderwright.domain.process import MoneyOwedSettled, OrderView
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
-from orderwright.domain.process.shop_changes import can_still_ship
-from orderwright.domain.process.shop_connection import ShopRefundRecorded
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money, by_line
 
 

@@ -9,8 +9,8 @@ from orderwright.application.shops.api import OrderSnapshot, ParcelReport, Shipm
 from orderwright.application.shops.draft import Draft
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.shop_changes import can_still_ship
-from orderwright.domain.process.shop_connection import ParcelReported
+from orderwright.domain.process.core.shop_connection import ParcelReported
+from orderwright.domain.process.shops.changes import can_still_ship
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""

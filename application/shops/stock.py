@@ -19,7 +19,7 @@ from orderwright.application.ports.shop_store import ShopOrderRow
 from orderwright.application.shops.api import Product
 from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
 

@@ -1,6 +1,6 @@
 """The process manager, which decides what to do next for an order, and the steps that it schedules."""
 
-from orderwright.domain.process.events import (
+from orderwright.domain.process.core.events import (
     AttentionDismissed,
     CommentAdded,
     DelayEmailPrepared,
@@ -19,11 +19,11 @@ from orderwright.domain.process.events import (
     StepRetried,
     StepSucceeded,
 )
+from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, Process, evolve_process, extend
+from orderwright.domain.process.core.ordinals import Template
+from orderwright.domain.process.core.pending_calls import awaited, is_open
+from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.manager import failures, is_stuck, react
-from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, Process, evolve_process, extend
-from orderwright.domain.process.ordinals import Template
-from orderwright.domain.process.pending_calls import awaited, is_open
-from orderwright.domain.process.processing_settings import Policy
 from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, awaits_capture, ended_unseen, to_capture
 from orderwright.domain.streams import (
     fulfillment_id,

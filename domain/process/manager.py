@@ -6,14 +6,14 @@ and the queue can be rebuilt from the events.
 
 from msgspec.structs import replace
 
-from orderwright.domain.process.custom_steps.progress import awaits_signal
-from orderwright.domain.process.jobs import DesiredJob, JobKey
-from orderwright.domain.process.order_view import (
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey
+from orderwright.domain.process.core.order_view import (
     LocalJobKey,
     OrderView,
 )
-from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.processing_settings import Policy
+from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.custom_steps.progress import awaits_signal
 from orderwright.domain.process.scheduling import desired_jobs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 

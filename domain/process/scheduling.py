@@ -11,16 +11,9 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process import edits
-from orderwright.domain.process.capture_amounts import has_credit, parcel_value
-from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks, is_stalled
-from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
-from orderwright.domain.process.fraud_alerts import delays_capture
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
-from orderwright.domain.process.label_check_scheduling import awaits_reallocation, final_check_ordinal, poll_ordinals
-from orderwright.domain.process.lost_shipments import unrecorded_parcels
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.ordinals import (
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.ordinals import (
     ReturnEmail,
     Template,
     email_ordinal,
@@ -28,10 +21,21 @@ from orderwright.domain.process.ordinals import (
     ready_email_ordinal,
     return_email_ordinal,
 )
-from orderwright.domain.process.payment_balance import refunds_due
-from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.processing_settings import Policy
-from orderwright.domain.process.surplus import owed_surplus
+from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks, is_stalled
+from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments.balance import refunds_due
+from orderwright.domain.process.payments.capture_amounts import has_credit, parcel_value
+from orderwright.domain.process.payments.fraud_alerts import delays_capture
+from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
+from orderwright.domain.process.shipping.label_check_scheduling import (
+    awaits_reallocation,
+    final_check_ordinal,
+    poll_ordinals,
+)
+from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, payment_stream
 

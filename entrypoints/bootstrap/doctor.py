@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
@@ -25,7 +26,6 @@ from orderwright.application.doctor import (
     stuck_orders,
 )
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.queries import attention_health_findings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage

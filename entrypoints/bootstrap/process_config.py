@@ -14,10 +14,10 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.startup_settings import Settings, load
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.custom_steps.scheduling import dependency_name
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.promise_dates import PromiseRules
-from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.infrastructure.gateways import providers
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 

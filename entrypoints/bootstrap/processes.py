@@ -18,8 +18,8 @@ from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps.context import Changes
+from orderwright.domain.process.core.context import Changes
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap.process_config import (
     breaker_limits,

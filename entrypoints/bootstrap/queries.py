@@ -7,36 +7,36 @@ from typing import TYPE_CHECKING
 from orderwright.application.concurrency.once import once
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.domain.process.warehouse_selection import suppliers_by_sku
+from orderwright.domain.process.core.warehouse_selection import suppliers_by_sku
 from orderwright.entrypoints.bootstrap.coordination import BreakerFactory, LiveSettings
 from orderwright.entrypoints.bootstrap.process_config import policy, promise_rules, warehouse_setups
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
+    from orderwright.application.attention.queries import AttentionQuery
     from orderwright.application.custom_steps.queries import OrderStep
     from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.application.dead_letters.dead_letter_detail import DeadLetterQuery
+    from orderwright.application.doctor.pipeline_overview import PipelineQuery
     from orderwright.application.doctor.stalled_allocation import Stall
+    from orderwright.application.orders.order_detail import OrderDetailQuery
+    from orderwright.application.orders.order_list import OrderListQuery
     from orderwright.application.ports.encryption import KeyStore
     from orderwright.application.projections.query_interface import ProjectionStatus
-    from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
-    from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
     from orderwright.application.queries.jobs import JobQuery
-    from orderwright.application.queries.order_detail import OrderDetailQuery
-    from orderwright.application.queries.order_list import OrderListQuery
-    from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
-    from orderwright.application.queries.pipeline_overview import PipelineQuery
     from orderwright.application.queries.point_in_time import HistoryStore
-    from orderwright.application.queries.promises import PromiseQuery
-    from orderwright.application.queries.reconciliation import ReconciliationQuery
-    from orderwright.application.queries.shop_status import ShopStatus
-    from orderwright.application.queries.stock import StockQuery
+    from orderwright.application.reconcile.reconciliation import ReconciliationQuery
     from orderwright.application.reports.shop_day import ShopDay
     from orderwright.application.returns.queries import ReturnsQuery
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.application.shipping.pick_list import PickListQuery
     from orderwright.application.shipping.pick_list_pages import PickListPages
+    from orderwright.application.shops.shop_status import ShopStatus
+    from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+    from orderwright.application.stock.promises import PromiseQuery
+    from orderwright.application.stock.queries import StockQuery
 
 STALL_TTL_S = 10.0
 
@@ -62,7 +62,7 @@ class Queries:
     @property
     @once
     def attention(self) -> "AttentionQuery":
-        from orderwright.application.queries.attention import AttentionQuery
+        from orderwright.application.attention.queries import AttentionQuery
 
         return AttentionQuery(
             models=self._storage.read_models().on_primary(),
@@ -74,14 +74,14 @@ class Queries:
         )
 
     def overdue_deliveries(self) -> "OverdueDeliveries":
-        from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
+        from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 
         return OverdueDeliveries(self.now(), self._settings.zone)
 
     @property
     @once
     def order_detail(self) -> "OrderDetailQuery":
-        from orderwright.application.queries.order_detail import OrderDetailQuery
+        from orderwright.application.orders.order_detail import OrderDetailQuery
 
         suppliers = suppliers_by_sku(warehouse_setups(self._settings))
         return OrderDetailQuery(
@@ -96,7 +96,7 @@ class Queries:
         )
 
     def promises(self, *, knows_warehouses: bool = True) -> "PromiseQuery":
-        from orderwright.application.queries.promises import PromiseQuery
+        from orderwright.application.stock.promises import PromiseQuery
 
         rules = promise_rules(self._settings, knows_warehouses=knows_warehouses)
         return PromiseQuery(models=self._storage.read_models(), rules=rules, now=self.now)
@@ -104,7 +104,7 @@ class Queries:
     @property
     @once
     def orders(self) -> "OrderListQuery":
-        from orderwright.application.queries.order_list import OrderListQuery
+        from orderwright.application.orders.order_list import OrderListQuery
 
         return OrderListQuery(
             models=self._storage.read_models(),
@@ -116,7 +116,7 @@ class Queries:
     @property
     @once
     def stock(self) -> "StockQuery":
-        from orderwright.application.queries.stock import StockQuery
+        from orderwright.application.stock.queries import StockQuery
 
         return StockQuery(models=self._storage.read_models())
 
@@ -172,7 +172,7 @@ class Queries:
     @property
     @once
     def pipeline(self) -> "PipelineQuery":
-        from orderwright.application.queries.pipeline_overview import PipelineQuery
+        from orderwright.application.doctor.pipeline_overview import PipelineQuery
 
         return PipelineQuery(
             store=self._storage.store(),
@@ -187,7 +187,7 @@ class Queries:
 
     def shops(self) -> "list[ShopStatus]":
         """Return the status of each shop that is configured or connected."""
-        from orderwright.application.queries.shop_status import statuses
+        from orderwright.application.shops.shop_status import statuses
 
         health = self._storage.store().shops.health()
         if not (health or self._settings.shops):
@@ -213,14 +213,14 @@ class Queries:
     @property
     @once
     def dead_letter(self) -> "DeadLetterQuery":
-        from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
+        from orderwright.application.dead_letters.dead_letter_detail import DeadLetterQuery
 
         return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.display_key_store)
 
     @property
     @once
     def reconciliation(self) -> "ReconciliationQuery":
-        from orderwright.application.queries.reconciliation import ReconciliationQuery
+        from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 
         store = self._storage.store()
         return ReconciliationQuery(

@@ -18,7 +18,7 @@ from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.health_queries import PoolerStatus
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.warehouse_selection import suppliers_by_sku
+from orderwright.domain.process.core.warehouse_selection import suppliers_by_sku
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouse_setups
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

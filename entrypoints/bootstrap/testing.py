@@ -15,7 +15,7 @@ from pydantic import SecretStr
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import processes
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.embedded import EmbeddedPostgres

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-    from orderwright.domain.process.jobs import Step
+    from orderwright.domain.process.core.jobs import Step
     from orderwright.entrypoints.bootstrap import Runtime
 
 WORKER_OPTIONS = {
@@ -165,7 +165,7 @@ def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
 
 
 def _parse_steps(text: str) -> "list[Step]":
-    from orderwright.domain.process.jobs import Step
+    from orderwright.domain.process.core.jobs import Step
 
     names = [name.strip() for name in text.split(",") if name.strip()]
     steps = {step.value: step for step in Step}

@@ -66,7 +66,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
     With only --delivery and --date, the command moves all outstanding units of a delivery or transfer to that day. A
     file leaves the SKUs that it does not list unchanged, and its columns take precedence over the options.
     """
-    from orderwright.application.commands.incoming_stock import ExpectStock, outstanding_deliveries
+    from orderwright.application.stock.incoming_stock import ExpectStock, outstanding_deliveries
 
     default = _date(day)
     if file is not None:
@@ -116,7 +116,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
 
     They are in transit until you run `stock receive` for that warehouse, with the same --delivery.
     """
-    from orderwright.application.commands.incoming_stock import TransferStock
+    from orderwright.application.stock.incoming_stock import TransferStock
 
     checked_id(delivery, "--delivery")
     stock_input.checked_warehouse(destination, "TO")
@@ -154,7 +154,7 @@ def cancel_incoming(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Record that the outstanding units of a delivery or transfer will not arrive."""
-    from orderwright.application.commands.incoming_stock import CancelIncomingStock, outstanding_deliveries
+    from orderwright.application.stock.incoming_stock import CancelIncomingStock, outstanding_deliveries
 
     with cli.runtime() as runtime:
         if warehouse and sku:

@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:
-    from orderwright.domain.process.jobs import JobRow
+    from orderwright.domain.process.core.jobs import JobRow
 
 app = group("jobs", "Inspect, audit and rebuild the job queue.")
 

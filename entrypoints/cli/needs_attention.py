@@ -15,8 +15,8 @@ from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.attention import AttentionItem
-    from orderwright.domain.process.order_problems import Item
+    from orderwright.application.attention.queries import AttentionItem
+    from orderwright.domain.process.attention.order_problems import Item
 
 app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
@@ -41,8 +41,8 @@ def list_items(
     ] = None,
 ) -> None:
     """List all problems that need an operator, newest first, each with the recommended action."""
-    from orderwright.application.queries.attention import MAX_LAG_S
-    from orderwright.domain.process.order_problems import Kind
+    from orderwright.application.attention.queries import MAX_LAG_S
+    from orderwright.domain.process.attention.order_problems import Kind
 
     if kind is not None and kind not in list(Kind):
         raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")
@@ -68,7 +68,7 @@ def dismiss(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
-    from orderwright.application.commands.dismiss_problems import DismissItem
+    from orderwright.application.attention.commands import DismissItem
 
     request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -79,7 +79,7 @@ def settle(
     cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
 ) -> int:
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
-    from orderwright.application.commands.dismiss_problems import SettleMoneyOwed
+    from orderwright.application.attention.commands import SettleMoneyOwed
 
     request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -116,7 +116,7 @@ def print_items(rows: list[dict[str, Any]]) -> None:
 
 def command_lines(row: dict[str, Any]) -> list[str]:
     """Return the commands of an item's row, the recommended one first. A shell comment gives a command's condition."""
-    from orderwright.domain.process.actions import Condition
+    from orderwright.domain.process.core.actions import Condition
 
     conditions = {row["command"]: None} | {action["command"]: action["when"] for action in row["actions"]}
     return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in conditions.items()]

@@ -11,7 +11,7 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.stock_and_cancellation_csv import Cancellation
-    from orderwright.domain.process.order_view import OrderView
+    from orderwright.domain.process.core.order_view import OrderView
 
 POLL_INTERVAL_S = 0.2
 REPORT_INTERVAL_S = 10.0
@@ -84,7 +84,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     With --line, backordered units are cancelled before allocated ones. The customer pays for the remaining units, with
     prorated tax and discount, plus shipping if anything ships.
     """
-    from orderwright.application.commands.orders import CancelOrder
+    from orderwright.application.orders.commands import CancelOrder
 
     if (order_id is None) == (file is None):
         raise Usage("specify either ORDER or --file")
@@ -105,7 +105,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
 
 
 def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: str, dry_run: bool) -> int:
-    from orderwright.application.commands.orders import CancelOrder
+    from orderwright.application.orders.commands import CancelOrder
     from orderwright.application.stock_and_cancellation_csv import read_cancellations
 
     rows, warnings = read_cancellations(file)
@@ -138,7 +138,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
-    from orderwright.domain.process.order_problems import money_owed
+    from orderwright.domain.process.attention.order_problems import money_owed
     from orderwright.domain.values import subtract_units
 
     next_at = time.monotonic() + REPORT_INTERVAL_S
@@ -190,7 +190,7 @@ def hold(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Stop an order from shipping until the hold is released."""
-    from orderwright.application.commands.orders import HoldOrder
+    from orderwright.application.orders.commands import HoldOrder
 
     deadline = until.replace(tzinfo=cli.settings.zone).astimezone(UTC) if until else None
     request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline, name=name)
@@ -212,7 +212,7 @@ def release(  # noqa: PLR0913 - one parameter per option
     dry_run: DryRun = False,
 ) -> int:
     """Release a hold. The order continues once it has no holds."""
-    from orderwright.application.commands.orders import ReleaseOrder
+    from orderwright.application.orders.commands import ReleaseOrder
 
     request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name)
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -243,9 +243,9 @@ def change(  # noqa: PLR0913 - one parameter per option
     After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced. The stock
     stays allocated.
     """
-    from orderwright.application.commands.orders import ChangeAddress
-    from orderwright.application.commands.payments import ChangePaymentToken
     from orderwright.application.files.text_files import decode_text
+    from orderwright.application.orders.commands import ChangeAddress
+    from orderwright.application.payments.commands import ChangePaymentToken
     from orderwright.application.submission import parse_ship_to
 
     if (ship_to is None) == (payment_token_file is None):
@@ -276,7 +276,7 @@ def collect(
     dry_run: DryRun = False,
 ) -> int:
     """Collect or write off the payment for parcels that shipped unpaid, so that the order can close."""
-    from orderwright.application.commands.payments import Collection, CollectPayment
+    from orderwright.application.payments.commands import Collection, CollectPayment
 
     request = CollectPayment(checked_id(order_id), how=Collection[how.name], note=parse_note(note))
     return execute(cli, request, key=key, dry_run=dry_run)

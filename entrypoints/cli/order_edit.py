@@ -65,7 +65,7 @@ def edit(  # noqa: PLR0913 - one argument per option
     Amounts include tax and need their decimal places, such as 29.90. A worker stops the parcels, takes any second
     payment, and applies the edit. If a parcel has left or the payment fails, the order stays as it was and needs attention.
     """
-    from orderwright.application.commands.edit_order import EditOrder
+    from orderwright.application.orders.edit_order import EditOrder
 
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)

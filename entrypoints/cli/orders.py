@@ -22,7 +22,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
-    from orderwright.application.queries.order_detail import OrderEvent
+    from orderwright.application.orders.order_detail import OrderEvent
     from orderwright.application.queries.point_in_time import AsOf
     from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
@@ -153,7 +153,7 @@ def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
 
 def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
     """Return the order's outcome and parcels with their stored states replaced by display text."""
-    from orderwright.application.queries.order_status import describe_outcome
+    from orderwright.application.orders.order_status import describe_outcome
 
     return {
         "outcome": order["outcome"] and describe_outcome(order["outcome"], order["parcels"]),
@@ -185,10 +185,10 @@ _SECTIONS = (
 
 def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
-    from orderwright.application.queries.order_edits import edit_summaries, line_changes
+    from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
-    from orderwright.domain.process.edits import revision
-    from orderwright.domain.process.steps.context import require_placed
+    from orderwright.domain.process.core.context import require_placed
+    from orderwright.domain.process.edits.rules import revision
 
     order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""

@@ -52,7 +52,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
     from orderwright.application.amounts import parse_decimal_or_minor_units
-    from orderwright.application.commands.payments import RefundOrder
+    from orderwright.application.payments.commands import RefundOrder
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
@@ -78,7 +78,7 @@ def withdraw(
     dry_run: DryRun = False,
 ) -> int:
     """Cancel the part of a refund that the payment gateway has not paid to the customer."""
-    from orderwright.application.commands.payments import WithdrawRefund
+    from orderwright.application.payments.commands import WithdrawRefund
 
     request = WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -98,7 +98,7 @@ def refund_failed(
 
     The customer is still owed the money, so the refund moves to the dead-letter queue.
     """
-    from orderwright.application.commands.payments import RecordRefundBounced
+    from orderwright.application.payments.commands import RecordRefundBounced
 
     request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
     return execute(cli, request, key=key, dry_run=dry_run)
@@ -107,6 +107,6 @@ def refund_failed(
 @command(app, "sync")
 def sync(cli: Cli, *, order_id: OrderId, key: Key = "", dry_run: DryRun = False) -> int:
     """Have a worker record the captures, refunds and disputes that were made directly at the payment gateway."""
-    from orderwright.application.commands.payments import SyncPayment
+    from orderwright.application.payments.commands import SyncPayment
 
     return execute(cli, SyncPayment(checked_id(order_id)), key=key, dry_run=dry_run)

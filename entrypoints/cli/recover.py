@@ -18,7 +18,7 @@ from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:
     from orderwright.application.recovery.orders import OrderOutcome, OrderRecovery
-    from orderwright.domain.process.restore import Restore
+    from orderwright.domain.process.core.restore import Restore
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.bootstrap.recovery import Credentials
 

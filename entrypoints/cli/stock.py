@@ -84,7 +84,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     early if something else triggers its allocation, such as a whole delivery or stock freed by another order. New
     orders do not wait.
     """
-    from orderwright.application.commands.stock import ReceiveStock
+    from orderwright.application.stock.commands import ReceiveStock
 
     checked_id(delivery, "--delivery")
     if file is not None:
@@ -111,7 +111,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
 
 def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, dry_run: bool) -> int:
-    from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
+    from orderwright.application.stock.commands import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
 
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     starts = range(0, max(1, len(items)), MAX_DELIVERY_ITEMS)
@@ -168,7 +168,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
 
     If the lost units were allocated to orders, those that have progressed least go through stock allocation again.
     """
-    from orderwright.application.commands.stock import AdjustStock
+    from orderwright.application.stock.commands import AdjustStock
 
     if key:
         checked_id(key, "--key")
@@ -213,7 +213,7 @@ def show(
 ) -> None:
     """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
     from orderwright.application.bundles.stock import bundle_levels
-    from orderwright.application.queries.stock_history import stock_as_of
+    from orderwright.application.stock.stock_history import stock_as_of
 
     encoded_sku = parse_id(sku, "--sku") if sku else None
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)

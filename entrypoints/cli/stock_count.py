@@ -23,7 +23,7 @@ from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.count_batches import CountedSku
+    from orderwright.application.stock.count_batches import CountedSku
 
 _OPTIONS = {"confirm": " with --yes", "packed_included": " with --packed included or --packed excluded"}
 
@@ -63,8 +63,8 @@ def count(  # noqa: PLR0913 - one parameter per option
     A file needs --key, or --at with a date, so that a rerun changes nothing. Its rows for the same SKU are summed, and a SKU that it
     does not list keeps its stock. The command names each SKU that it skips, and then exits with code 4.
     """
-    from orderwright.application.commands.count_batches import CountRun
-    from orderwright.application.commands.count_stock import CountStock
+    from orderwright.application.stock.count_batches import CountRun
+    from orderwright.application.stock.count_stock import CountStock
 
     if key:
         checked_id(key, "--key")

@@ -10,10 +10,10 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.commands.result import CommandResult
 from orderwright.application.commands.validation import Lines, one_of
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason

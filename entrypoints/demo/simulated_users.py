@@ -7,13 +7,13 @@ from typing import Any
 
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.commands.command import OrderCommand
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
-from orderwright.application.commands.payments import RefundOrder
-from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.returns.commands import CreateReturn, ReceiveReturn
 from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
+from orderwright.application.stock.commands import ReceiveStock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import CancelReason, HoldReason

@@ -8,8 +8,8 @@ from time import monotonic
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from orderwright.application.commands.stock import ReceiveStock
-from orderwright.domain.process.jobs import Step
+from orderwright.application.stock.commands import ReceiveStock
+from orderwright.domain.process.core.jobs import Step
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime

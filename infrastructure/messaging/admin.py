@@ -9,7 +9,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.files.text_files import read_text
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import Definitions, definitions, role_permissions
 from orderwright.infrastructure.messaging.wakeups import QUEUES, queue_of

@@ -12,7 +12,7 @@ from pydantic import BaseModel, ConfigDict, Field, StringConstraints, Validation
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound, Publisher, WakeUpBatch
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 MAX_ORDERS = 1_000
 MAX_BYTES = 262_144

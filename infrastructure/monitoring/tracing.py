@@ -26,8 +26,8 @@ from orderwright.application.engine.order_runner import AdvanceResult, Call
 from orderwright.application.engine.telemetry import Send, call_outcome, job_outcomes
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.job_dependencies import dependency_of
-from orderwright.domain.process.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 FLUSH_TIMEOUT_S = 3.0
 _PROPAGATOR = TraceContextTextMapPropagator()

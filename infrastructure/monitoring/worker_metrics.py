@@ -13,9 +13,9 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from orderwright.application.engine.order_runner import AdvanceResult
 from orderwright.application.engine.telemetry import CALL_OUTCOMES, JOB_OUTCOMES, job_outcomes
 from orderwright.domain.event_types import EVENT_TYPES
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES
 
 BUCKETS_S = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 60.0)
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from orderwright.application.breakers.model import Breaker, Changed, Permit, State, Transition
 from orderwright.application.breakers.outliers import FailingOrder
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load

@@ -27,7 +27,7 @@ from orderwright.application.ports.dead_letters import (
 from orderwright.application.ports.encryption import ERASED, REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection

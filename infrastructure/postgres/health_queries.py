@@ -13,7 +13,7 @@ from orderwright.application.ports.health_queries import (
     ServerLoad,
 )
 from orderwright.application.projections.order_stages import STAGES
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.job_queue import filter_arguments

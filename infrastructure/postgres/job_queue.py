@@ -15,8 +15,8 @@ from psycopg.types.json import Jsonb
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.job_dependencies import JobFilter
-from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
+from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
+from orderwright.domain.process.steps.job_dependencies import JobFilter
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock

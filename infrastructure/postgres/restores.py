@@ -4,7 +4,7 @@ from collections import defaultdict
 from datetime import datetime, timedelta
 
 from orderwright.domain.outside import ListedCall
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.values import Money
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction
 from orderwright.infrastructure.postgres.queries import load

@@ -14,7 +14,7 @@ from typing import Any
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.audit_tables import PostgresAuditTables
 from orderwright.infrastructure.postgres.bundles import PostgresBundles

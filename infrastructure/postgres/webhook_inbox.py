@@ -8,7 +8,7 @@ from typing import Any
 from msgspec.structs import asdict
 
 from orderwright.application.ports.incoming_webhooks import WebhookCounts, WebhookEvent
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
 

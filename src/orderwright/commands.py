@@ -1,20 +1,7 @@
 """Public exports of the commands that change orders and stock, with the types of their arguments and results."""
 
+from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.count_stock import CountStock
-from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.flag_shop_change import FlagShopChange
-from orderwright.application.commands.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
-from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import (
-    ChangePaymentToken,
-    Collection,
-    CollectPayment,
-    RecordRefundBounced,
-    RefundOrder,
-    WithdrawRefund,
-)
 from orderwright.application.commands.result import (
     AddedLine,
     CommandResult,
@@ -25,8 +12,18 @@ from orderwright.application.commands.result import (
     Status,
     StockChange,
 )
-from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
+from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.orders.flag_shop_change import FlagShopChange
+from orderwright.application.payments.commands import (
+    ChangePaymentToken,
+    Collection,
+    CollectPayment,
+    RecordRefundBounced,
+    RefundOrder,
+    WithdrawRefund,
+)
 from orderwright.application.returns.commands import (
     ApproveReturn,
     CancelReturn,
@@ -47,6 +44,9 @@ from orderwright.application.shipping.commands import (
     ShipParcel,
 )
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
+from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.stock.count_stock import CountStock
+from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.payment import RefundReason

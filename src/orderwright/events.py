@@ -119,7 +119,7 @@ from orderwright.domain.payment.events import (
     VoidStarted,
 )
 from orderwright.domain.personal import Sealed
-from orderwright.domain.process.events import (
+from orderwright.domain.process.core.events import (
     AttentionDismissed,
     CommentAdded,
     DelayEmailPrepared,
@@ -136,8 +136,8 @@ from orderwright.domain.process.events import (
     StepRetried,
     StepSucceeded,
 )
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.shop_connection import (
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.shop_connection import (
     ParcelReported,
     ShopConflictDetected,
     ShopLine,

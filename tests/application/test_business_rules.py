@@ -12,9 +12,9 @@ from orderwright.application.feed.envelope import from_recorded
 from orderwright.commands import HoldOrder, ReleaseOrder
 from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import AssessRisk, AuthorizePayment
-from orderwright.domain.process.hold_descriptions import hold_cause
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.attention.hold_descriptions import hold_cause
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.support.shop import drive
 
 

@@ -9,8 +9,8 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
-from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.commands import ReceiveStock
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.e2e.program import Program, order_line
 from tests.servers.simulator import Simulator

@@ -9,7 +9,7 @@ from orderwright import commands as c
 from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.intake.accept import Intake
 from orderwright.application.submission import OrderSubmission
-from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.values import by_line
 from orderwright.models import BundleComponent
 from tests.returns.shop import WAREHOUSES, ReturnsShop

@@ -5,7 +5,7 @@ import pytest
 from orderwright import CommandRefused
 from orderwright import commands as c
 from orderwright.application.api.order_response import build_order
-from orderwright.application.queries.order_edits import line_changes
+from orderwright.application.orders.order_edits import line_changes
 from tests.bundles.shop import CUP, SHIPPING, sets
 
 

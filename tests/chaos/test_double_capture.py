@@ -11,7 +11,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.chaos.processes import CommandLine, Role, Supervisor, environment_of
 from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.servers.simulator import Simulator

@@ -14,7 +14,7 @@ from orderwright.application.breakers.model import Breaker, BreakerStore, Change
 from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.breakers.state_machine import apply
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 OPENED = Changed(before=State.CLOSED, after=State.OPEN, why="20 of the last 20 calls failed")

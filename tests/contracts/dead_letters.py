@@ -19,7 +19,7 @@ from orderwright.application.ports.dead_letters import (
     Resolution,
 )
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from tests.contracts.job_queue import WorkerFixtures
 from tests.contracts.store_helpers import Advance, Store, append_request, claim, enqueue, meta, run_key, settle
 

@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldPlaced
-from orderwright.domain.process.jobs import DesiredJob
+from orderwright.domain.process.core.jobs import DesiredJob
 from tests.contracts.store_helpers import AT, Store, append_request, meta, outcomes, run_key, text_event, texts
 
 

@@ -11,8 +11,8 @@ import pytest
 
 from orderwright.application.ports.partition_hashing import PartitionSet, partition_of
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.job_dependencies import jobs_calling, jobs_not_calling
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.steps.job_dependencies import jobs_calling, jobs_not_calling
 from tests.contracts.store_helpers import (
     HOUR,
     Advance,

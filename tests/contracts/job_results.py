@@ -6,7 +6,7 @@ Subclasses provide the fixtures `store` and `advance`.
 import pytest
 
 from orderwright.application.ports.store import JobDisposition, LeaseOwner
-from orderwright.domain.process.jobs import DesiredJob, Job, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Job, Step
 from tests.contracts.job_queue import ALL_STEPS, LONG_LEASE, WorkerFixtures
 from tests.contracts.store_helpers import (
     HOUR,

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from tests.contracts.job_queue import ALL_STEPS, WorkerFixtures
 from tests.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
 

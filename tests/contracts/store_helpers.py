@@ -22,7 +22,7 @@ from orderwright.application.ports.store import (
     Transaction,
 )
 from orderwright.domain.order import HoldPlaced, HoldReason
-from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 HOUR = timedelta(hours=1)

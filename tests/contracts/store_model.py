@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, JobDisposition, LeaseOwner
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.contracts.store_helpers import HOUR, Store, texts
 
 POISON_CRASH_THRESHOLD = 2

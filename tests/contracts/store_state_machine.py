@@ -23,7 +23,7 @@ from hypothesis.stateful import (
 
 from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner
 from orderwright.domain.process import order_stream, payment_stream, stock_stream
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from tests.contracts.store_helpers import HOUR, Advance, Store, meta, text_event
 from tests.contracts.store_model import StoreModel
 

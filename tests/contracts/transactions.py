@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from orderwright.application.ports.store import JobDisposition
-from orderwright.domain.process.jobs import DesiredJob, Job
+from orderwright.domain.process.core.jobs import DesiredJob, Job
 from tests.contracts.store_helpers import HOUR, Store, append_request, outcomes, run_key, texts
 
 DEADLINE_S = 60.0

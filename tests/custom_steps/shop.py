@@ -7,7 +7,7 @@ from datetime import timedelta
 from orderwright import CustomStep, StepResult
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.domain.process import Policy, is_stuck
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from tests.returns.shop import WAREHOUSES, ReturnsShop

@@ -13,10 +13,10 @@ from prometheus_client import CollectorRegistry
 from typer.testing import CliRunner
 
 from orderwright import CustomStep, StepResult
-from orderwright.application.commands.orders import CancelOrder
-from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.engine.telemetry import Telemetry
+from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.commands import ReceiveStock
 from orderwright.entrypoints.bootstrap import Runtime, process_config, processes
 from orderwright.entrypoints.bootstrap.monitoring import Monitoring
 from orderwright.entrypoints.cli.registry import app

@@ -16,11 +16,12 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, Policy, is_stuck, react, steps
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, Step
-from orderwright.domain.process.steps import refunds, stock_losses, unpaid_parcels
-from orderwright.domain.process.steps.context import on_payment
+from orderwright.domain.process.core.context import on_payment
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments import refunds, unpaid_parcels
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.stock import stock_losses
 from orderwright.domain.values import Units
 from tests.domain.examples import example_personal_data
 from tests.domain.fake_services import WITHOUT_INTENT, FakeServices

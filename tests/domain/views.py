@@ -7,7 +7,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.process import OrderView, Policy, react
-from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.values import Money
 from tests.domain.examples import NOON, an_order, eur
 

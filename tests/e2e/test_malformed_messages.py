@@ -14,7 +14,7 @@ import pytest
 from amqp.exceptions import MessageNacked
 from psycopg.types.json import Jsonb
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.encryption.person_key import OVERHEAD
 from tests.corpus.messages import ORDERS, RISK, MessageCase, messages
 from tests.e2e.program import BackgroundProcess, Program, order_line

@@ -7,7 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.e2e.program import Program, order_line
 from tests.e2e.raw_clients import INTAKE, amqp_client
 from tests.faults import rabbitmq

@@ -8,7 +8,7 @@ from msgspec import structs
 from orderwright import CommandRefused
 from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.edits import revision
+from orderwright.domain.process.edits.rules import revision
 from tests.recovery.shop import STRIPE, RestorableShop
 from tests.returns.shop import ReturnsShop
 

@@ -10,7 +10,7 @@ from orderwright import commands as c
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
-from orderwright.domain.process.edits import revision
+from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money
 from tests.domain.examples import CUPS, POT
 from tests.returns.shop import ReturnsShop

@@ -12,13 +12,13 @@ from orderwright import commands as c
 from orderwright.application.business_rules import HoldRule
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.intake.accept import AlreadyKnown, Intake
-from orderwright.application.queries.order_detail import order_events
+from orderwright.application.orders.order_detail import order_events
 from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, Service, ShippingPolicy
 from orderwright.domain.personal import Person
-from orderwright.domain.process.order_problems import Kind, order_items
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.attention.order_problems import Kind, order_items
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from tests.custom_steps.shop import StepShop
 from tests.domain.examples import CUPS, OSLO, POT, eur

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from orderwright.application.commands.payments import SyncPayment
+from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.application.reports.payments import payment_rows
@@ -16,7 +16,7 @@ from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
 from tests.recovery.shop import RestorableShop
 

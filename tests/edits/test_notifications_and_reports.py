@@ -17,11 +17,11 @@ from orderwright.application.reports.returns import return_rows
 from orderwright.application.reports.shipments import shipment_rows
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain.outside import PaymentCaptured
-from orderwright.domain.process.events import StepSucceeded
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.ordinals import Email, Template, parse_email
-from orderwright.domain.process.steps.context import Context
-from orderwright.domain.process.steps.notifications import begin_notify
+from orderwright.domain.process.core.context import Context
+from orderwright.domain.process.core.events import StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.ordinals import Email, Template, parse_email
+from orderwright.domain.process.orders.notifications import begin_notify
 from tests.infrastructure.gateways.mail.test_rendering import render
 from tests.returns.shop import ReturnsShop
 

@@ -13,10 +13,11 @@ from orderwright.application.shipping.batch_shipping import BatchShipper, Shipme
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
 from orderwright.domain.order import editing
-from orderwright.domain.process.goods_checks import is_packed
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.steps import allocation, edit_goods
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.edits import goods as edit_goods
+from orderwright.domain.process.shipping.goods_checks import is_packed
+from orderwright.domain.process.stock import allocation
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
 from tests.bundles.shop import CUP, SET, SHIPPING, BundleShop, sets, submission

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 from orderwright import commands as c
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from tests.bundles.shop import CUP, BundleShop
 
 

@@ -12,8 +12,8 @@ from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.intake.accept import Intake
 from orderwright.domain import stock as stocks
 from orderwright.domain.fulfillment import UnitsRenumbered
-from orderwright.domain.process.order_view import OrderView, extend
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.streams import fulfillment_number, is_stock_stream, order_id_of, warehouse_and_sku
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from orderwright.models import BundleComponent

@@ -8,15 +8,15 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.engine.promise_reader import PromiseReader
+from orderwright.application.orders.order_status import describe_backorder, describe_status
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.queries.order_status import describe_backorder, describe_status
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.promise_dates import PromiseRules
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.cli.exit_codes import error_message
 from orderwright.entrypoints.cli.write_command_options import describe

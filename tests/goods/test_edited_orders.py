@@ -8,8 +8,8 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import CheckRequested, Fulfillment, UnitsRenumbered
 from orderwright.domain.fulfillment.state import evolve
-from orderwright.domain.process.actions import ActionName, Condition
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.actions import ActionName, Condition
 from orderwright.domain.values import Units, add_units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.bundles.shop import BundleShop, sets

@@ -9,7 +9,7 @@ from orderwright.application.projections.order_problems import ROUTINE_EVENTS
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from tests.returns.shop import ReturnsShop
 
 PACK = PackParcel("o1", lines={1: 3, 2: 1})

@@ -5,22 +5,18 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.count_stock import CountHistory
 from orderwright.application.commands.stock_command import StockPlan
+from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain import stock_count
 from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.order import Order, editing
-from orderwright.domain.process import (
-    capture_amounts,
-    edits,
-    goods_checks,
-    mark_shipped,
-    non_gateway_refunds,
-    scheduling,
-    warehouse_selection,
-)
-from orderwright.domain.process.steps import allocation, departures, stock_losses
+from orderwright.domain.process import mark_shipped, scheduling
+from orderwright.domain.process.core import warehouse_selection
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import capture_amounts, non_gateway_refunds
+from orderwright.domain.process.shipping import departures, goods_checks
+from orderwright.domain.process.stock import allocation, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import ACTIONS, Warehouse
 

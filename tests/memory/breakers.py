@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from orderwright.application.breakers.model import Breaker, Changed, Transition
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 _MIN_SLOTS = 3
 _HISTORY_S = 3600

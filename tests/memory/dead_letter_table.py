@@ -12,7 +12,7 @@ from orderwright.application.ports.dead_letters import (
     RejectedMessage,
     Resolution,
 )
-from orderwright.domain.process.jobs import JobKey, JobRow
+from orderwright.domain.process.core.jobs import JobKey, JobRow
 from tests.memory.dead_letter_grouping import cause_of, group_of
 from tests.memory.undo_log import UndoLog
 

@@ -8,8 +8,8 @@ from itertools import count
 from orderwright.application.ports.dead_letters import dead_letter
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
-from orderwright.domain.process.job_dependencies import JobFilter
-from orderwright.domain.process.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.steps.job_dependencies import JobFilter
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.job_table import JobTable
 from tests.memory.undo_log import UndoLog

@@ -12,8 +12,8 @@ from typing import TypeVar
 
 from orderwright.application.ports.partition_hashing import PartitionSet, partition_of
 from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner
-from orderwright.domain.process.job_dependencies import JobFilter
-from orderwright.domain.process.jobs import DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.steps.job_dependencies import JobFilter
 from tests.memory.dead_letter_table import DeadLetterTable
 from tests.memory.undo_log import UndoLog
 

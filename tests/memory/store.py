@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.serialization import codec
 from tests.memory.append_results import StoreLookups, compute_results
 from tests.memory.bundles import MemoryBundles

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.contracts import breakers
 from tests.memory.breakers import MemoryBreakers
 

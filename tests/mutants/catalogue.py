@@ -117,7 +117,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
         Edit(
-            "domain/process/steps/allocation.py",
+            "domain/process/stock/allocation.py",
             "parcel.created.warehouse, parcel_id, removed, context",
             "parcel.created.warehouse, parcel_id, removed if kept[parcel_id] else (), context",
         ),
@@ -225,7 +225,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M24", "a refund is retried with a new key after a timeout", "flaky_refunds", "K40"),
         Edit(
-            "domain/process/steps/refunds.py",
+            "domain/process/payments/refunds.py",
             "key=idempotency_key(changes, pending.key if pending else None),",
             "key=idempotency_key(changes, f'{pending.key}:{context.now.timestamp()}' if pending else None),",
         ),
@@ -262,7 +262,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M28", "a pick request uses a new key for every attempt", "sent_by_a_warehouse", "K41"),
         Edit(
-            "domain/process/steps/picking.py",
+            "domain/process/shipping/picking.py",
             "        key=idempotency_key(changes, parcel.open_key),\n        fulfillment_id",
             "        key=idempotency_key(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n"
             "        fulfillment_id",
@@ -271,7 +271,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M29", "units missing from a pick stay in stock", "sent_by_a_warehouse", "K13"),
         Edit(
-            "domain/process/steps/picking.py",
+            "domain/process/shipping/picking.py",
             "        changes += on_stock(context, stream, write_off)",
             "        del write_off",
         ),
@@ -279,7 +279,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M30", "a second parcel ships on a used-up authorization", "single_capture", "K8 K35"),
         Edit(
-            "domain/process/steps/payments.py",
+            "domain/process/payments/steps.py",
             "    if payment.remainder() > 0 and payment.drawn_on and (",
             "    if not payment and (",
         ),
@@ -294,6 +294,6 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     _mutant(
         *("M33", "an order closes without the undo of its custom step", "custom_steps", "K44"),
-        Edit("domain/process/steps/custom_steps.py", "needs_undo=task.step.has_undo", "needs_undo=False"),
+        Edit("domain/process/custom_steps/steps.py", "needs_undo=task.step.has_undo", "needs_undo=False"),
     ),
 )

@@ -13,7 +13,7 @@ from threading import Lock
 import kombu
 import psycopg
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.checker.api import check_invariants
 from tests.checker.sources import record
 from tests.checker.verdict import Verdict

@@ -15,17 +15,18 @@ from urllib.error import HTTPError
 
 from msgspec import structs
 
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, RefundOrder
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderEdited, SettledElsewhere
 from orderwright.domain.order.editing import NewLine, Swap
-from orderwright.domain.process import OrderView, Policy, extend, order_problems
-from orderwright.domain.process.actions import ActionName
+from orderwright.domain.process import OrderView, Policy, extend
+from orderwright.domain.process.attention import order_problems
+from orderwright.domain.process.core.actions import ActionName
 from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook

@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.payments import SyncPayment
-from orderwright.domain.process.actions import Condition
-from orderwright.domain.process.order_problems import order_items
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.actions import Condition
 from tests.payments.scenario import Scenario, run
 from tests.payments.storage import ORDER
 

@@ -3,18 +3,14 @@
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands import payments as commands
-from orderwright.domain.process import (
-    capture_amounts,
-    edits,
-    fraud_alerts,
-    order_problems,
-    payment_sync,
-    scheduling,
-    steps,
-)
-from orderwright.domain.process.steps import payment_sync as sync
-from orderwright.domain.process.steps.refunds import begin_refund
+from orderwright.application.payments import commands
+from orderwright.domain.process import scheduling, steps
+from orderwright.domain.process.attention import order_problems
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import capture_amounts, fraud_alerts
+from orderwright.domain.process.payments import sync as payment_sync
+from orderwright.domain.process.payments import sync_step as sync
+from orderwright.domain.process.payments.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.payments.histories import generate, shrink, violation
 from tests.payments.scenario import run

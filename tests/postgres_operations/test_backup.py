@@ -10,7 +10,7 @@ from random import Random
 import psycopg
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings

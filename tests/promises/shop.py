@@ -9,8 +9,8 @@ from msgspec import structs
 from orderwright import commands as c
 from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.intake.accept import Intake
-from orderwright.domain.process.promise_dates import PromiseRules
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from tests.bundles.shop import BundleShop
 from tests.support.shop import step_once
 

@@ -12,7 +12,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.memory.dead_letters import MemoryDeadLetters
 from tests.promises.shop import PromiseShop
 

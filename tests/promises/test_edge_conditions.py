@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.domain.process.promise_dates import Arrival, PromiseRules, Queued, Supply, next_available
+from orderwright.domain.process.stock.promise_dates import Arrival, PromiseRules, Queued, Supply, next_available
 from tests.domain.examples import NOON
 from tests.promises.shop import PromiseShop
 

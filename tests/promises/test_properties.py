@@ -6,7 +6,7 @@ from random import Random
 
 from orderwright import commands as c
 from orderwright.application.api.order_response import build_order
-from orderwright.domain.process.promise_dates import awaited_skus, promise
+from orderwright.domain.process.stock.promise_dates import awaited_skus, promise
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries

@@ -18,7 +18,7 @@ from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.application.recovery.orders import OrderRecovery
 from orderwright.domain.outside import ListedCall
 from orderwright.domain.process import Policy
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.inprocess import InProcessServices

@@ -1,7 +1,7 @@
 """What PostgreSQL records when it starts a new timeline."""
 
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.support.faulty_stores import FaultyPostgres
 from tests.support.shop import drive, new_order_request
 

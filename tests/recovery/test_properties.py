@@ -15,9 +15,9 @@ from orderwright import commands as c
 from orderwright.application.commands.command import OrderCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.actions import ActionName, Condition
-from orderwright.domain.process.jobs import JobKey
-from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.domain.values import OrderLine, by_line
 from tests.clerk import Clerk, Facts

@@ -8,13 +8,13 @@ import pytest
 from msgspec import structs
 
 from orderwright import commands as c
-from orderwright.application.commands.payments import SyncPayment
+from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process.actions import Condition
-from orderwright.domain.process.hold_descriptions import hold_cause
-from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.attention.hold_descriptions import hold_cause
+from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import Address, by_line
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.infrastructure.gateways.easypost import label_history

@@ -8,8 +8,8 @@ from msgspec import structs
 
 from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.actions import Condition
-from orderwright.domain.process.restore import RESUBMISSION_PERIOD
+from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
 from tests.clerk import Clerk, Facts
 from tests.recovery.shop import STRIPE
 from tests.recovery.test_simulator import confirm

@@ -15,8 +15,8 @@ from orderwright.domain import process
 from orderwright.domain.errors import CommandRefused, Unavailable
 from orderwright.domain.order import HoldReason, Service, SettledElsewhere
 from orderwright.domain.process import Policy
-from orderwright.domain.process.hold_descriptions import hold_advice, hold_cause
-from orderwright.domain.process.restore import RESUBMISSION_PERIOD
+from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause
+from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.domain.examples import CUPS, POT, eur
 from tests.recovery.shop import FOREVER_S, STRIPE

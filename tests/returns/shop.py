@@ -9,11 +9,11 @@ from msgspec import structs, to_builtins
 from orderwright import commands as c
 from orderwright.application.projections import stock_levels
 from orderwright.application.projections.envelope import from_recorded
-from orderwright.application.queries.goods_reconciliation import reconcile_goods
+from orderwright.application.reconcile.goods_reconciliation import reconcile_goods
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.process import Policy
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.streams import is_stock_stream
 from orderwright.infrastructure.serialization.codec import encode
 from tests.checker.evidence import Evidence

@@ -6,13 +6,13 @@ from random import Random
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.flag_shop_change import FlagShopChange
+from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.actions import Condition
-from orderwright.domain.process.events import ShopChange
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.values import by_line
 from tests.clerk import Clerk, Facts
 from tests.edits.test_edits import TOKEN

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.order import Order, ShippingPolicy
-from orderwright.domain.process.steps import departures
+from orderwright.domain.process.shipping import departures
 from tests.checker.completion import every_order_ends_once
 from tests.checker.evidence import Evidence
 from tests.checker.mutable_evidence import MutableEvidence

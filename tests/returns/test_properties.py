@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from orderwright.application.commands import handler
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.payments import refunds
 from orderwright.domain.process.returns import eligibility, restocking, settlement
-from orderwright.domain.process.steps import refunds
 from orderwright.domain.returns import Return, Returns
 from orderwright.domain.values import by_line
 from tests.plugins.seeds import run_seed

@@ -6,11 +6,11 @@ from datetime import timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.flag_shop_change import FlagShopChange
+from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.events import ShopChange
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from tests.domain.examples import eur
 from tests.payments.scenario import Scenario

@@ -6,10 +6,10 @@ from copy import deepcopy
 
 import pytest
 
+from orderwright.application.attention.commands import SettleMoneyOwed
 from orderwright.application.bundles.models import BundleComponent
-from orderwright.application.commands.dismiss_problems import SettleMoneyOwed
-from orderwright.application.commands.edit_order import EditOrder
-from orderwright.application.commands.payments import CollectPayment
+from orderwright.application.orders.edit_order import EditOrder
+from orderwright.application.payments.commands import CollectPayment
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.commands import MarkReadyForPickup, ReportShortPick
 from orderwright.commands import (

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.job_dependencies import dependency_of
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
+from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.database import Connection, Killed

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 from orderwright import CustomStep, StepOrder, StepResult
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.orders import ChangeAddress
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
+from orderwright.application.orders.commands import ChangeAddress
 from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller

@@ -14,7 +14,7 @@ from typing import Any, Protocol, TypeVar
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, Transaction
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 from tests.memory.store import MemoryStore
 from tests.simulation.scheduler import Scheduler
 from tests.simulation.trace import Trace

@@ -3,7 +3,7 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.commands.payments import CollectPayment, RecordRefundBounced, RefundOrder, WithdrawRefund
+from orderwright.application.payments.commands import CollectPayment, RecordRefundBounced, RefundOrder, WithdrawRefund
 
 if TYPE_CHECKING:
     from tests.simulation.world import World

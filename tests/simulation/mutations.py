@@ -10,9 +10,11 @@ from msgspec import structs
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.order import Hold
 from orderwright.domain.payment import Payment
-from orderwright.domain.process import capture_amounts, edits, manager, scheduling
-from orderwright.domain.process.jobs import DesiredJob, Step
-from orderwright.domain.process.steps import allocation, stock_losses
+from orderwright.domain.process import manager, scheduling
+from orderwright.domain.process.core.jobs import DesiredJob, Step
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import capture_amounts
+from orderwright.domain.process.stock import allocation, stock_losses
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.memory import store

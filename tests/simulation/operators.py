@@ -12,7 +12,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import KeyExpired
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.memory.dead_letters import MemoryDeadLetters

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
-from orderwright.domain.process.jobs import Job, JobKey
+from orderwright.domain.process.core.jobs import Job, JobKey
 from tests.simulation import order_model, stock_model
 from tests.simulation.database import Database
 from tests.simulation.order_model import InvariantViolation, Order

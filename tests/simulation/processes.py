@@ -14,7 +14,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.engine.wakeups import best_effort
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.dependencies import Dependencies

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any
 from orderwright.application.bundles.catalog import BundleCatalog
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.commands.result import KeyConflict
-from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.domain.errors import (
     BrokerUnavailable,

@@ -9,9 +9,9 @@ from typing import Any, TypeVar
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
-from orderwright.domain.process.job_dependencies import JobFilter
-from orderwright.domain.process.jobs import JobRow, Step
-from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.core.jobs import JobRow, Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.steps.job_dependencies import JobFilter
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys

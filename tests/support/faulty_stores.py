@@ -10,7 +10,7 @@ import psycopg
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore

@@ -16,11 +16,11 @@ from msgspec.structs import replace
 
 from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
+from orderwright.application.stock.commands import ReceiveStock
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import StoreUnavailable
@@ -29,8 +29,8 @@ from orderwright.domain.order import OrderPlaced
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.jobs import JobRow
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.jobs import JobRow
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore

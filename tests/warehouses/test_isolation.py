@@ -11,8 +11,8 @@ from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorkerMetrics
 from orderwright.infrastructure.postgres import restores

@@ -6,7 +6,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import PickParcel
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from tests.checker.warehouse import parcels_ship_once
 from tests.warehouses.shop import LOGISTICS, STAFF, SUPPLIER
 

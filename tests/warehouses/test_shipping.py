@@ -6,7 +6,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service
 from orderwright.domain.outside import PickParcel
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.values import Address
 from tests.warehouses.shop import LOGISTICS, STAFF, SUPPLIER
 

@@ -13,7 +13,7 @@ from typing import Any
 
 from orderwright.domain import outside
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.step_worker.settings import WorkerSettings
 from orderwright.workers.step_worker.worker import StepWorker

@@ -14,10 +14,10 @@ from standardwebhooks import Webhook, WebhookVerificationError
 from typer.testing import CliRunner
 
 from orderwright import commands
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.doctor.outgoing_webhooks import examine
 from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.startup_settings import load

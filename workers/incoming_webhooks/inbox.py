@@ -15,17 +15,17 @@ from typing import Protocol
 import structlog
 
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.payments import (
-    SyncAfterWebhook,
-)
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.payments.commands import (
+    SyncAfterWebhook,
+)
 from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.payment.surcharge import edit_of_key
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY, is_payment
 from orderwright.domain.streams import parcel_of_key
 

@@ -27,8 +27,8 @@ from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.store import JobQueue
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
-from orderwright.domain.process.job_dependencies import JobFilter, jobs_not_calling
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import JobFilter, jobs_not_calling
 from orderwright.workers.relay.partition_assignment import Assignment, full_assignment
 
 log = structlog.get_logger()

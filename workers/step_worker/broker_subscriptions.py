@@ -12,7 +12,7 @@ worker unsubscribes from a step's queue in two cases:
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 
 class WakeUpSource(Protocol):

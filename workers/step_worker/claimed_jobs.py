@@ -12,8 +12,8 @@ from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.job_dependencies import dependency_of
-from orderwright.domain.process.jobs import Job, JobKey
+from orderwright.domain.process.core.jobs import Job, JobKey
+from orderwright.domain.process.steps.job_dependencies import dependency_of
 
 
 class ClaimedJobs:

@@ -16,8 +16,8 @@ from orderwright.application.engine.telemetry import NO_TELEMETRY, Telemetry
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.store import JobQueue
 from orderwright.domain.outside import Request
-from orderwright.domain.process.jobs import JobKey
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.restore import Restore
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
 from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox

@@ -17,9 +17,9 @@ from collections.abc import Callable, Mapping, Sequence
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.job_dependencies import JobFilter, dependency_of, jobs_calling, jobs_not_calling
-from orderwright.domain.process.jobs import DesiredJob, Job, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.steps.job_dependencies import JobFilter, dependency_of, jobs_calling, jobs_not_calling
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.mailbox import WakeUp

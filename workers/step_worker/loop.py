@@ -30,8 +30,8 @@ from orderwright.application.engine.order_runner import AdvanceResult, Inputs, R
 from orderwright.application.engine.retry import RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendResult
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.domain.process.job_dependencies import dependency_of, jobs_not_calling
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import dependency_of, jobs_not_calling
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import Claims

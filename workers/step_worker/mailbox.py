@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.settings import WorkerSettings

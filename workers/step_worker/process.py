@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.engine.wakeups import WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher, WakeUpBatch
 from orderwright.domain.errors import UndecodableMessage
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.worker import StepWorker

@@ -28,8 +28,8 @@ from orderwright.application.ports.health_queries import LimitCause, SaturatedSe
 from orderwright.domain.errors import OrderwrightError, OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
-from orderwright.domain.process.jobs import Job, Step
+from orderwright.domain.process.core.jobs import Job, Step
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
 from orderwright.workers.step_worker.call_pools import (
     Caller,
     CallPool,

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 from orderwright.application.engine.retry import Retries, RetryPolicy
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,7 +13,7 @@ from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry
 from orderwright.application.ports.store import AppendRequest, EventReader, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.process import StepFailed, process_stream
-from orderwright.domain.process.jobs import Job
+from orderwright.domain.process.core.jobs import Job
 
 MAX_DEAD_LETTER_CRASHES = 3
 

@@ -11,7 +11,7 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.manual_responses import MANUAL
+from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.values import Units
 
 

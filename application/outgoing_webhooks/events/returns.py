@@ -14,7 +14,7 @@ from orderwright.application.returns.queries import return_entry
 from orderwright.domain import returns
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
 
 
 class Return(OrderPayload, frozen=True):

@@ -9,8 +9,8 @@ from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Po
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order.editing import origins
 from orderwright.domain.order.events import OrderPlaced
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, subtract_units
 

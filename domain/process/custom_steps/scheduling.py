@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from orderwright.domain.custom_steps.planned_step import POINTS
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import Task, blocks, is_calling, tasks, withdrawal_cause
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.surplus import owed_surplus
+from orderwright.domain.process.shipping.surplus import owed_surplus
 
 FIRST_TIMER_PART = 2
 """The `part` of a step's `expire` job is this number plus the parcel's number."""

@@ -5,9 +5,9 @@ from datetime import datetime
 from orderwright.domain.custom_steps.events import CustomStepWithdrawn
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.errors import CommandRefused, NotFound
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import Task
-from orderwright.domain.process.order_view import OrderView
 
 
 def find_parcel(view: OrderView, name: str, parcel: int | None) -> int:

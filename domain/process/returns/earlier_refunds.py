@@ -6,11 +6,11 @@ for the return, so that the shop does not pay twice.
 
 from collections import Counter
 
-from orderwright.domain.process.capture_amounts import value_not_cancelled
-from orderwright.domain.process.events import ShopChange
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.payment_balance import balance, unexplained_external_refunds
-from orderwright.domain.process.steps.refunds import refunded_units
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.balance import balance, unexplained_external_refunds
+from orderwright.domain.process.payments.capture_amounts import value_not_cancelled
+from orderwright.domain.process.payments.refunds import refunded_units
 from orderwright.domain.values import by_line
 
 

@@ -5,9 +5,9 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.surplus import cancelled_surplus, unbilled_surplus
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Units, by_line
 

@@ -16,9 +16,9 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced, PlaceOrder, ShippingPolicy
 from orderwright.domain.personal import Sealed
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import Changes, on_order, require_placed
-from orderwright.domain.process.steps.label_requests import shipped_parcel_details
+from orderwright.domain.process.core.context import Changes, on_order, require_placed
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.label_requests import shipped_parcel_details
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line

@@ -8,9 +8,9 @@ from datetime import datetime
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.shop_changes import can_still_ship
-from orderwright.domain.process.steps.context import Changes, on_order
+from orderwright.domain.process.core.context import Changes, on_order
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shops.changes import can_still_ship
 
 
 def hold_replacements(replacements: Iterable[OrderView], cause: str, by: str, now: datetime) -> Changes:

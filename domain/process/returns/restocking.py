@@ -4,8 +4,8 @@ from orderwright.domain import returns
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps.context import Changes, Context, by_sku, on_returns, on_stocks
+from orderwright.domain.process.core.context import Changes, Context, by_sku, on_returns, on_stocks
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import stock_stream
 
 DELIVERY_PREFIX = "return "

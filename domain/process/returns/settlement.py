@@ -16,9 +16,10 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
-from orderwright.domain.process import lost_refunds, non_gateway_refunds
-from orderwright.domain.process.order_view import OrderView, extend
-from orderwright.domain.process.payment_balance import refund_limit
+from orderwright.domain.process.core.context import Changes, on_returns, require_placed
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds
+from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.returns.earlier_refunds import (
     refunded_at_provider,
     refunded_by_amount,
@@ -27,8 +28,6 @@ from orderwright.domain.process.returns.earlier_refunds import (
 )
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
-from orderwright.domain.process.steps import refunds
-from orderwright.domain.process.steps.context import Changes, on_returns, require_placed
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, Units, by_line

@@ -11,11 +11,8 @@ from datetime import datetime, timedelta
 
 from orderwright.domain import outside
 from orderwright.domain.payment import RecordUnknown
-from orderwright.domain.process.jobs import Job, JobKey, Step
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.steps import edits, recovery
-from orderwright.domain.process.steps.context import (
+from orderwright.domain.process import recovery
+from orderwright.domain.process.core.context import (
     Changes,
     Context,
     StepResult,
@@ -24,11 +21,15 @@ from orderwright.domain.process.steps.context import (
     on_payment,
     unexpected_response,
 )
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.edits import steps as edits
+from orderwright.domain.process.payments.sync_step import sync_first
+from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
-from orderwright.domain.process.steps.payment_sync import sync_first
-from orderwright.domain.process.steps.tracking import tracking_interval
-from orderwright.domain.process.warehouse_selection import Warehouse
 
 __all__ = [
     "Changes",

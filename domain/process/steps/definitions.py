@@ -4,27 +4,22 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.steps import (
-    allocation,
-    cancel_and_close,
-    custom_steps,
-    edit_goods,
-    edits,
-    manual_responses,
-    notifications,
-    parcels,
-    payment_sync,
-    payments,
-    picking,
-    recovery,
-    refunds,
-    return_labels,
-    tracking,
-)
-from orderwright.domain.process.steps.context import Changes, Context, StepResult, parcel_stock
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process import recovery
+from orderwright.domain.process.core import manual_responses
+from orderwright.domain.process.core.context import Changes, Context, StepResult, parcel_stock
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.custom_steps import steps as custom_steps
+from orderwright.domain.process.edits import goods as edit_goods
+from orderwright.domain.process.edits import steps as edits
+from orderwright.domain.process.orders import cancel_and_close, notifications
+from orderwright.domain.process.payments import refunds
+from orderwright.domain.process.payments import steps as payments
+from orderwright.domain.process.payments import sync_step as payment_sync
+from orderwright.domain.process.returns import return_labels
+from orderwright.domain.process.shipping import parcels, picking, tracking
+from orderwright.domain.process.stock import allocation
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -9,12 +9,12 @@ cancel the order or retry the call. The retry uses a new idempotency key.
 
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.order_view import OrderView
-from orderwright.domain.process.pending_calls import is_open
-from orderwright.domain.process.steps.context import Context, StepResult, on_payment
+from orderwright.domain.process.core.context import Context, StepResult, on_payment
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.manual_responses import MANUAL, captured
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.steps.definitions import DEFINITIONS
-from orderwright.domain.process.steps.manual_responses import MANUAL, captured
 
 
 def resolve_manually(

@@ -27,7 +27,7 @@ from orderwright.application.customer_page.links import CustomerLinks, redact_to
 from orderwright.application.customer_page.orders import CustomerOrders, OpenedOrder
 from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.order import Service
-from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.returns import ReturnReason
 from orderwright.entrypoints.web.customer.rendering import Access, PageRenderer
 from orderwright.entrypoints.web.trusted_proxy import TrustedProxy

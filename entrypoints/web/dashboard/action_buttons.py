@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
 
 
 class Button(NamedTuple):

@@ -12,7 +12,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.display_text import STEPS
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, required_reason

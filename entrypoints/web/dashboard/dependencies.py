@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
-from orderwright.application.queries.pipeline_overview import SHORT_TTL_S
-from orderwright.domain.process.order_problems import Kind
+from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
+from orderwright.domain.process.attention.order_problems import Kind
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler

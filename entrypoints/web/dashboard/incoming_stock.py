@@ -2,8 +2,8 @@
 
 from datetime import date
 
-from orderwright.application.commands.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.projections.query_interface import DeliveryRow
+from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id

@@ -3,11 +3,11 @@
 The operator can dismiss a problem, or record a refund that staff made outside Orderwright.
 """
 
-from orderwright.application.commands.dismiss_problems import DismissItem, SettleMoneyOwed
+from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.validation import one_of
-from orderwright.application.queries.pipeline_overview import NORMAL_LAG_S
+from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.order_problems import Item, Kind
+from orderwright.domain.process.attention.order_problems import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult

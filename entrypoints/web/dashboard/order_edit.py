@@ -6,15 +6,15 @@ from collections.abc import Iterator, Sequence
 from werkzeug import Request
 
 from orderwright.application.amounts import parse_price
-from orderwright.application.commands.edit_order import EditOrder
 from orderwright.application.commands.result import Effect, OrderChanged
+from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
-from orderwright.domain.process.edits import revision
+from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money, Units, by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_id, whole_number

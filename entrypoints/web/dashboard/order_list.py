@@ -6,10 +6,10 @@ from typing import Any
 
 from werkzeug import Response
 
+from orderwright.application.orders.order_search import MAX_MATCHES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
-from orderwright.application.queries.order_search import MAX_MATCHES
 from orderwright.application.time_input import parse_date, start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused

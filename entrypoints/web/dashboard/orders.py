@@ -16,16 +16,16 @@ import orjson
 from werkzeug import Request
 
 from orderwright.application.amounts import parse_decimal_or_minor_units, parse_major_units
-from orderwright.application.commands.add_comment import AddComment
 from orderwright.application.commands.command import OrderCommand
-from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
 from orderwright.application.commands.result import Effect, EffectChanged
+from orderwright.application.orders.add_comment import AddComment
+from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.orders.order_detail import OrderDetail
+from orderwright.application.orders.order_edits import edit_summaries, line_changes, second_payments
+from orderwright.application.orders.order_status import describe_outcome
+from orderwright.application.payments.commands import Collection, CollectPayment, RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.display_formatting import format_money
-from orderwright.application.queries.order_detail import OrderDetail
-from orderwright.application.queries.order_edits import edit_summaries, line_changes, second_payments
-from orderwright.application.queries.order_status import describe_outcome
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
@@ -40,12 +40,12 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.attention.hold_descriptions import hold_label
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.custom_steps.progress import tasks
-from orderwright.domain.process.hold_descriptions import hold_label
+from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
 from orderwright.domain.process.returns import eligibility
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
-from orderwright.domain.process.surplus import cancelled_surplus
+from orderwright.domain.process.shipping.surplus import cancelled_surplus
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status

@@ -20,9 +20,9 @@ from orderwright.application.shipping.item_codes import matching_skus
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.goods_checks import is_packed
-from orderwright.domain.process.steps.context import require_placed
-from orderwright.domain.process.steps.departures import require_parcel
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.shipping.departures import require_parcel
+from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number

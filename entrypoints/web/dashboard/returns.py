@@ -14,8 +14,8 @@ from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.returns import eligibility
-from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.form_parsing import (

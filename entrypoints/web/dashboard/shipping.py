@@ -19,7 +19,7 @@ from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POL
 from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.steps.departures import require_parcel
+from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import batch_shipping
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command

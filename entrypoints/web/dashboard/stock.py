@@ -4,10 +4,10 @@ from datetime import datetime
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.count_stock import CountStock
 from orderwright.application.commands.result import Effect
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.application.commands.stock_command import StockCommand
+from orderwright.application.stock.commands import AdjustStock, ReceiveStock
+from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command

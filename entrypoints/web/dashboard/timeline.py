@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from orderwright.application.queries.order_detail import OrderDetail, OrderEvent
+from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain.event_summary_formatting import format_time
@@ -12,9 +12,9 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced, HoldReleased
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import CommentAdded, OrderView
-from orderwright.domain.process.events import StepEvent, StepFailed, StepSucceeded
-from orderwright.domain.process.job_descriptions import describe_job
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.events import StepEvent, StepFailed, StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.returns.label import ReturnLabelCallNotDone, ReturnLabelCallStarted
 from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, sentence, status
 

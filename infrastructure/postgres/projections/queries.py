@@ -29,8 +29,8 @@ from orderwright.application.projections.query_interface import (
     StockRow,
     Total,
 )
-from orderwright.domain.process.actions import Action
-from orderwright.domain.process.promise_dates import Arrival, Place, Queued, Supplies, Supply
+from orderwright.domain.process.core.actions import Action
+from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
 from orderwright.infrastructure.postgres.database import Connection, Database

@@ -12,7 +12,7 @@ from orderwright.application.imports.shopify_graphql import GraphqlOrder, numeri
 from orderwright.application.imports.value_parsers import parse_currency
 from orderwright.application.shops.api import OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.shop_connection import ShopLine, ShopStatus
+from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.shopify.client import Model, parse
 
 T = TypeVar("T")

@@ -15,7 +15,7 @@ from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrd
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.shop_connection import ShopLine, ShopStatus
+from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.woocommerce import shipments
 from orderwright.infrastructure.shops.woocommerce.catalog import Kind, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.client import NoRoute, Resource

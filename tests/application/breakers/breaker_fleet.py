@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 from orderwright.application.breakers.model import Breaker, Changed, Limits, State
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import OutcomeUnknown, StoreUnavailable, Unavailable
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)

@@ -9,7 +9,7 @@ from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)

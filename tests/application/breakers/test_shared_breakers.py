@@ -18,7 +18,7 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.application.breakers.breaker_fleet import (
     LIMITS,
     REPLAYED_ERROR,

@@ -5,12 +5,12 @@ from functools import partial
 import pytest
 
 from orderwright.application.commands.command import Command
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import Request
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.support.faulty_stores import AFTER
 from tests.support.shop import FAST_RETRIES, PostgresShop, drive, expedite_runs
 

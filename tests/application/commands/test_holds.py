@@ -9,7 +9,7 @@ from orderwright import CommandRefused
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.commands import CancelOrder, ChangePaymentToken, HoldOrder, ReleaseOrder
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.manager import react
 from tests.returns.shop import ReturnsShop
 

@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.domain.order import HoldReason
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import order_stream

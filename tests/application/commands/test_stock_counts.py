@@ -8,8 +8,8 @@ from threading import Barrier
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.count_batches import CountRun
 from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.stock.count_batches import CountRun
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock import AllocationReleased, StockReceived
 from tests.returns.shop import ReturnsShop

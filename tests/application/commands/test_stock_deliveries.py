@@ -12,13 +12,13 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS
 from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.stock.commands import MAX_DELIVERY_ITEMS
 from orderwright.commands import KeyConflict, ReceiveDelivery, StockChange
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process import Policy
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.stock import StockReceived
 from tests.domain.examples import NOON, POT
 from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV

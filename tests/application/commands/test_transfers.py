@@ -7,10 +7,10 @@ from datetime import UTC, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.transfer_history import TransferHistory
-from orderwright.application.queries.goods_reconciliation import reconcile_transfers
+from orderwright.application.reconcile.goods_reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
+from orderwright.application.stock.transfer_history import TransferHistory
 from orderwright.domain.errors import CommandRefused
 from tests.checker.inventory import transfers_add_up
 from tests.returns.shop import ReturnsShop

@@ -2,10 +2,10 @@
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
+from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison

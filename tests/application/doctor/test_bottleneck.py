@@ -11,7 +11,7 @@ from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.settings_store import Revision
 from orderwright.application.settings.runtime_settings import effective
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.process.jobs import Step, StepQueueStats
+from orderwright.domain.process.core.jobs import Step, StepQueueStats
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.workers.step_worker.worker import INTERVAL_S, SaturationReporter

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.doctor.restores import examine
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from tests.domain.examples import NOON
 
 

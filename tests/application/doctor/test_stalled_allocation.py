@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.doctor import stalled_allocation, stock_snapshots
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks

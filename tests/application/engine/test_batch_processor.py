@@ -6,12 +6,12 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands.orders import HoldOrder, ReleaseOrder
 from orderwright.application.engine.batch_processor import BatchProcessor
+from orderwright.application.orders.commands import HoldOrder, ReleaseOrder
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.domain.examples import CUPS, POT
 from tests.support.faulty_stores import BEFORE

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.engine import batch_processor
+from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.outside import DisputeState, PaymentState, PaymentStates, ReadPayments
 from orderwright.domain.process import Policy
 from tests.domain.examples import eur

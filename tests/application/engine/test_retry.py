@@ -22,7 +22,7 @@ from orderwright.domain.errors import (
     Unavailable,
     UnknownEvent,
 )
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from tests.domain.examples import NOON
 

@@ -8,7 +8,7 @@ from orderwright.application.intake.accept import Intake
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.application.submission import OrderSubmission, encode_order, parse_order
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.corpus import document

@@ -11,7 +11,7 @@ from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailable
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy, extend, order_stream, react
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from tests.application.intake.fakes import NOW, FakeWakeUps, FaultyStore, fail_once, ignore, new_intake, order
 from tests.corpus import ACCEPTED
 from tests.waiting import await_that

@@ -20,7 +20,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.application.ports.store import LeaseOwner as DomainHolder
-from orderwright.domain.process.jobs import Job, Step
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.store import PostgresStore

@@ -19,8 +19,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import CancelReason, HoldReason, OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process import OrderView, Policy, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import Money, OrderLine
 from orderwright.infrastructure.postgres.store import PostgresStore
 

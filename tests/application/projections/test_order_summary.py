@@ -15,7 +15,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, LinesCancelled
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.domain.values import Money, Units
 from tests.application.projections.histories import START, HistoryGenerator, envelopes, generate_history

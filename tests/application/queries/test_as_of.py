@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from orderwright.application.queries.stock_history import stock_as_of
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.stock_history import stock_as_of
 from orderwright.domain import stock
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process import stock_stream

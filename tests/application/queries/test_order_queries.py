@@ -2,10 +2,10 @@
 
 import pytest
 
+from orderwright.application.orders import order_list
 from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.queries import order_list
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id

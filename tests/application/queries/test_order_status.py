@@ -6,8 +6,8 @@ from typing import Any
 
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
-from orderwright.application.queries.order_status import describe_status
-from orderwright.domain.process.jobs import JobKey, JobRow, Step
+from orderwright.application.orders.order_status import describe_status
+from orderwright.domain.process.core.jobs import JobKey, JobRow, Step
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 OPEN = BreakerView(

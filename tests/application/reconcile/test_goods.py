@@ -14,7 +14,7 @@ from msgspec import structs
 
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.queries.reconciliation import ReconciliationQuery
+from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.reconciliation.transfers import TransferReconciler

@@ -9,14 +9,14 @@ import pytest
 from msgspec import structs
 
 from orderwright.application.engine.stock_cache import StockCache
-from orderwright.application.queries.reconciliation import ReconciliationQuery
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.recent_payments import RecentOperations
 from orderwright.application.reconcile.recent_stock import RecentStockReconciler
+from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.restore import Restore
+from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.reconciliation.ledgers import LedgerEntry, keys_of
 from orderwright.domain.returns import ReplacementLinked, ReturnCredited
 from orderwright.domain.streams import category_of, order_id_of

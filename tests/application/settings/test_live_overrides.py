@@ -16,7 +16,7 @@ from orderwright.application.settings.runtime_settings import (
 )
 from orderwright.application.settings.startup_settings import RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 
 STARTUP = Settings.model_validate({})
 

@@ -6,9 +6,9 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Undelivered
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, StepSucceeded
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.steps.refunds import approve_refund
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.payments.refunds import approve_refund
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
 from tests.domain.views import authorized, captured, handed_over, parcel, planned, view_after
 

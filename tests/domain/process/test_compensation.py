@@ -11,7 +11,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import awaited, failures, stock_stream
-from orderwright.domain.process.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from tests.domain.fake_services import FakeServices
 from tests.domain.process.test_whole_order import new_order
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline

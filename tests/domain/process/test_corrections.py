@@ -11,8 +11,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import Policy, stock_stream
-from orderwright.domain.process.jobs import JobKey, Step
-from orderwright.domain.process.steps import unpaid_parcels
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.payments import unpaid_parcels
 from orderwright.domain.values import Money, Units
 from tests.domain.examples import CUPS, POT, an_order, example_personal_data
 from tests.domain.simulation import START, Pipeline

@@ -17,7 +17,7 @@ from orderwright.domain.process import (
     failures,
     is_stuck,
 )
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import (
     APPROVED,

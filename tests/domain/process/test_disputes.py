@@ -8,7 +8,7 @@ from orderwright.domain.order import HoldPlaced, HoldReason
 from orderwright.domain.outside import DisputeState, PaymentState
 from orderwright.domain.payment import PaymentSynced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.payment_sync import compare
+from orderwright.domain.process.payments.sync import compare
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
 from tests.domain.views import authorized, handed_over, planned, view_after
 

@@ -3,7 +3,7 @@
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.process import extend, react, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.values import OrderLine
 from tests.domain.examples import NOON, an_order, assigned, units
 from tests.domain.views import APPROVED, POLICY, authorized, parcel, planned, view_after

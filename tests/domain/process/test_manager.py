@@ -8,7 +8,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, StepSucceeded, Template, extend, is_stuck
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import (
     APPROVED,

@@ -11,7 +11,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain.process import Template, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.returns.label import ReturnLabel
 from orderwright.domain.returns.state import Return, ReturnStatus
 from orderwright.entrypoints.web.dashboard.display_text import email_description

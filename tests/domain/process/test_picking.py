@@ -12,8 +12,8 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, Service
 from orderwright.domain.process import Policy, mark_shipped, steps
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.shipping import picking
 from orderwright.domain.values import Money, Units
 from tests.domain.examples import an_order
 from tests.domain.process.test_corrections import (

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, awaited, failures, mark_shipped
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.shipping import picking
 from tests.domain.process.test_whole_order import STREAMS, finish, new_order, with_random_options
 from tests.domain.simulation import SKUS, Pipeline
 

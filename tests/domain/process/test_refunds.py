@@ -11,8 +11,8 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, Template, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
-from orderwright.domain.process.steps import refunds
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.payments import refunds
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.process.test_corrections import make_shop, place
 from tests.domain.views import APPROVED, authorized, captured, handed_over, planned, scheduled, view_after

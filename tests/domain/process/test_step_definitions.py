@@ -9,7 +9,7 @@ import pytest
 from orderwright.domain.fulfillment.state import Call
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import scheduling
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 
 

@@ -13,8 +13,8 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, Template, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.domain.views import APPROVED, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 

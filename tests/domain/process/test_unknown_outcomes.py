@@ -13,7 +13,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, Policy, steps
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.domain.views import APPROVED, authorized, handed_over, labelled, parcel, planned, scheduled, view_after
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.process.warehouse_selection import Plan, Warehouse, plan, rank_warehouses
+from orderwright.domain.process.core.warehouse_selection import Plan, Warehouse, plan, rank_warehouses
 from orderwright.domain.values import Units
 from tests.domain.examples import CUPS, POT, units, waiting
 

@@ -29,7 +29,7 @@ from orderwright.commands import KeyConflict, Money, Status
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, VersionConflict
 from orderwright.domain.process import Policy
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.events import HoldPlaced
 from orderwright.models import BundleComponent

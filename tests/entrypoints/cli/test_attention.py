@@ -14,7 +14,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.personal import CustomerIdentity, Person
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.cli.registry import app

@@ -3,7 +3,7 @@
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.application.commands.orders import CancelOrder, HoldOrder
+from orderwright.application.orders.commands import CancelOrder, HoldOrder
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.shipping.shipment_csv import read_shipments

@@ -2,7 +2,7 @@
 
 from orderwright.domain import payment as payments
 from orderwright.domain.process import StepFailed
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.order_actions import _describe_wait
 from tests.domain.examples import NOON, an_order, eur
 from tests.domain.views import APPROVED, view_after

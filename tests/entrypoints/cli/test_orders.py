@@ -6,12 +6,12 @@ from typing import Any
 from msgspec.structs import replace
 from typer.testing import CliRunner, Result
 
-from orderwright.application.commands.orders import HoldOrder
+from orderwright.application.orders.commands import HoldOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import CUPS
 from tests.infrastructure.postgres.projections.helpers import catch_up

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.intake.accept import Intake
-from orderwright.application.queries.overdue_deliveries import OverdueDeliveries
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.process.jobs import Step
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks

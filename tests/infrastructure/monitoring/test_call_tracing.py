@@ -10,7 +10,7 @@ from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import VoidPayment
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.monitoring.tracing import OtlpTracer
 from orderwright.workers.step_worker.service_calls import CallDispatcher

@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.contracts.store_helpers import AT, claim, enqueue, run_key
 

@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.breakers.model import Changed, State
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.store import PostgresStore

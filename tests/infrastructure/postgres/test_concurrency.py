@@ -18,7 +18,7 @@ from psycopg import sql
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate

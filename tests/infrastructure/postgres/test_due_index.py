@@ -6,7 +6,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("job_queue")

@@ -8,7 +8,7 @@ import pytest
 
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.infrastructure.postgres import health_queries, liveness_lock
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.leases import PostgresLeases

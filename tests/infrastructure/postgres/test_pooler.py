@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 
 from orderwright.application.ports.leases import LeaseLost
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.database import _warn_pooled_once, connect, is_pooled, same_database
 from orderwright.infrastructure.postgres.leases import PostgresLeases

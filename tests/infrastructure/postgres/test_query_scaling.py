@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from orderwright.application.ports.store import JobDisposition, LeaseOwner
-from orderwright.domain.process.jobs import DesiredJob, Step
+from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.infrastructure.postgres.database import Connection, connect
 from orderwright.infrastructure.postgres.event_rows import AppendCall
 from orderwright.infrastructure.postgres.queries import load

@@ -6,8 +6,8 @@ import pytest
 
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import DesiredJob, Step
-from orderwright.domain.process.jobs import JobKey as Key
+from orderwright.domain.process.core.jobs import DesiredJob, Step
+from orderwright.domain.process.core.jobs import JobKey as Key
 from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner, full_assignment
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.memory.clock import Clock

@@ -11,7 +11,7 @@ from orderwright.application.engine.wakeups import best_effort
 from orderwright.application.ports.append_listener import MAX_SLEEP_S
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Transient
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.support.shop import PostgresShop, step_once

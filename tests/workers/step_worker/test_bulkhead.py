@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.job_claiming import Bulkhead

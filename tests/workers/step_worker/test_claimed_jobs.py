@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 
 

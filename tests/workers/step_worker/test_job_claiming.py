@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claims

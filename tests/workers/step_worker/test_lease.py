@@ -10,7 +10,7 @@ from structlog.testing import capture_logs
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.lease import WorkerLease
 from tests.support.faulty_stores import BEFORE
 from tests.support.shop import PostgresShop, drive, loop_until, running_workers, step_once

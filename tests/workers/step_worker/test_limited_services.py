@@ -11,7 +11,7 @@ from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.domain import outside
 from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.process.jobs import Job, Step
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once

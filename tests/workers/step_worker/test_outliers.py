@@ -13,7 +13,7 @@ from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
-from orderwright.domain.process.jobs import JobRow, Step
+from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop

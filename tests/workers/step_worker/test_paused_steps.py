@@ -3,7 +3,7 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, step_once
 from tests.workers.step_worker.test_limited_services import rows

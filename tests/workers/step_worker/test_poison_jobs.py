@@ -13,7 +13,7 @@ from datetime import timedelta
 from orderwright.application.engine.retry import MAX_CRASHES
 from orderwright.domain import outside
 from orderwright.domain.process import StepFailed
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay
 from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.waiting import await_that

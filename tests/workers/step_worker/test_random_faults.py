@@ -14,7 +14,7 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.support.faulty_stores import AFTER, BEFORE, FaultyMemory
 from tests.support.shop import RecordingGateway, Shop, loop_until, step_once

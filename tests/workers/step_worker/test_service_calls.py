@@ -15,7 +15,7 @@ from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolic
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller

@@ -6,12 +6,12 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
-from orderwright.domain.process.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from tests.support.faulty_stores import AFTER, BEFORE

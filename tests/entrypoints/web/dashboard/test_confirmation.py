@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.payments import RefundOrder
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from tests.entrypoints.web.dashboard.browser import Browser, ParsedPage
 from tests.support.shop import drive

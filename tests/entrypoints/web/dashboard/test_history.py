@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from orderwright.application.commands.orders import HoldOrder, ReleaseOrder
+from orderwright.application.orders.commands import HoldOrder, ReleaseOrder
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.support.shop import drive
 

@@ -153,7 +153,7 @@ def test_unexpected_error_shows_only_a_log_reference(client: SessionClient, monk
     def fail(*_: Any, **__: Any) -> None:
         raise RuntimeError("secret words")
 
-    monkeypatch.setattr("orderwright.application.queries.order_list.OrderListQuery.find", fail)
+    monkeypatch.setattr("orderwright.application.orders.order_list.OrderListQuery.find", fail)
     client.sign_in()
     response = client.request("GET", "/orders")
     assert response.status == 500

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 from orderwright import Client, commands
 from orderwright.application.breakers.model import State
-from orderwright.application.commands.orders import HoldOrder
+from orderwright.application.orders.commands import HoldOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.submission.schema import OrderSubmission

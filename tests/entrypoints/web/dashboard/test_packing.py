@@ -14,7 +14,7 @@ from orderwright.application.shipping.parcel_barcodes import barcode_number
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.process import Policy
-from orderwright.domain.process.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role

@@ -7,7 +7,7 @@ from msgspec import json
 from msgspec.structs import replace
 from werkzeug.datastructures import MultiDict
 
-from orderwright.application.commands.orders import CancelOrder, HoldOrder
+from orderwright.application.orders.commands import CancelOrder, HoldOrder
 from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
 from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.order.events import HoldReason, Service

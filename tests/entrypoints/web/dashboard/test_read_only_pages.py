@@ -9,8 +9,8 @@ import pytest
 from orderwright.application.breakers.model import State
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.domain.order.events import HoldReason
-from orderwright.domain.process.job_dependencies import BUILT_IN_DEPENDENCIES
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import display_text
 from orderwright.entrypoints.web.dashboard.pipeline_overview import by_minute, chart

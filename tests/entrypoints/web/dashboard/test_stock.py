@@ -8,7 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.process import Policy
-from orderwright.domain.process.jobs import Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.entrypoints.web.dashboard.browser import Browser, ParsedPage

@@ -10,7 +10,7 @@ from orderwright.application.commands.result import Status
 from orderwright.application.submission import Refusal, parse_order, to_placed
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.warehouse_selection import Warehouse
+from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive, order_placed_request

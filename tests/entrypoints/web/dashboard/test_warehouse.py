@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from orderwright.application.commands.result import EffectChanged
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process import Policy
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop, drive

@@ -26,8 +26,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Delivered
 from orderwright.domain.outside import NotifyCustomer
 from orderwright.domain.process import Policy
-from orderwright.domain.process.order_problems import order_items
-from orderwright.domain.process.steps import tracking
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.shipping import tracking
 from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks

@@ -4,11 +4,11 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
-from orderwright.application.queries.order_status import describe_holds
+from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.orders.order_status import describe_holds
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
 from tests.infrastructure.gateways.stripe.test_payment_sync import AUTOMATIC, TOTAL, OneOrder, capture, refund
 

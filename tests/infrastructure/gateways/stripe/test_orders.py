@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder
+from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
-from orderwright.application.commands.payments import ChangePaymentToken
+from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.payments.commands import ChangePaymentToken
 from orderwright.domain.outside import PaymentAuthorized, PaymentCaptured, PaymentDeclined, PaymentRefunded, Refused
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
 from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL

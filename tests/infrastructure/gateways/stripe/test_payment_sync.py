@@ -11,8 +11,8 @@ from urllib.error import HTTPError
 import msgspec
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import (
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.payments.commands import (
     ChangePaymentToken,
     CollectPayment,
     RefundOrder,
@@ -26,7 +26,7 @@ from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
 from orderwright.domain.process import Policy
-from orderwright.domain.process.payment_balance import balance
+from orderwright.domain.process.payments.balance import balance
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.domain.examples import an_order
 from tests.servers.stripe import SECRET_KEY

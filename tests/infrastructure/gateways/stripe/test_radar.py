@@ -4,12 +4,12 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
-from orderwright.application.commands.payments import SyncPayment
 from orderwright.application.doctor.installation import services
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process.order_problems import order_items
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways import health
 from tests.infrastructure.gateways.stripe.test_payment_sync import AUTOMATIC, TOTAL, OneOrder, cancel, refund
 

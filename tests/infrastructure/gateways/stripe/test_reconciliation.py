@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder
-from orderwright.application.commands.payments import RefundOrder, SyncPayment
+from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.payments.commands import RefundOrder, SyncPayment
 from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.domain.errors import CommandRefused

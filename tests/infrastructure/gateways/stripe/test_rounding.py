@@ -2,8 +2,8 @@
 
 import pytest
 
-from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.intake.accept import Intake
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from tests.application.intake.fakes import order
 from tests.support.shop import drive

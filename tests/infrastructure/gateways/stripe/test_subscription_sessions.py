@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
-from orderwright.application.commands.payments import SyncPayment
-from orderwright.domain.process.order_problems import order_items
+from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.simulator.stripe import intents
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from tests.infrastructure.gateways.stripe.test_payment_sync import TOTAL, OneOrder

@@ -1,0 +1,97 @@
+"""Commands that remove an entry from the list of problems that need an operator's attention."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.validation import required_note
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.payment import RefundSettled, SettleRefund
+from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, OrderView, process_stream
+from orderwright.domain.process.attention.order_problems import Item, money_owed, order_items, possible_unknown_skus
+from orderwright.domain.process.core.context import Changes, on_payment
+
+
+@dataclass(frozen=True, kw_only=True)
+class DismissItem(OrderCommand):
+    """Remove an item from the needs-attention list without changing the order.
+
+    If the same problem occurs again, it is listed as a new item.
+
+    Args:
+        order_id: The shop's order ID.
+        item: The item's key, such as `parcel-1`. Money owed and unpaid shipments cannot be dismissed.
+        note: The reason (required), stored in the order's history.
+    """
+
+    operation = "dismiss"
+    records = (AttentionDismissed,)
+
+    item: str
+    note: str
+
+    def validate(self) -> dict[str, object]:
+        return {"note": required_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.item in view.process.dismissed:
+            return ()
+        backordered = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
+        item = _find(backordered or order_items(view), self.item, "open item with the key")
+        if not item.dismissible:
+            raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
+        note = context.encrypt(view, self.note)
+        event = AttentionDismissed(item=item.key, by=context.actor, note=note, at=context.now)
+        return ((process_stream(view.order_id), (event,)),)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return earlier.find(AttentionDismissed)[0].item == self.item
+
+
+@dataclass(frozen=True, kw_only=True)
+class SettleMoneyOwed(OrderCommand):
+    """Record that the shop repaid the customer outside Orderwright. This command moves no money.
+
+    Args:
+        order_id: The shop's order ID.
+        item: The item's key in the needs-attention list, such as `refund-1`.
+        note: How it was paid (required), stored in the order's history.
+    """
+
+    operation = "settle"
+    records = (MoneyOwedSettled, RefundSettled)
+
+    item: str
+    note: str
+
+    def validate(self) -> dict[str, object]:
+        return {"note": required_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        item, note = self._owed(view), context.encrypt(view, self.note)
+        if isinstance(item.debt, int):
+            paid = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
+            return on_payment(view, paid)
+        if item.debt is None or item.amount is None:
+            raise TypeError(f"{item.key} is listed as money owed without a source or an amount")
+        event = MoneyOwedSettled(debt=item.debt, amount=item.amount, by=context.actor, note=note, at=context.now)
+        return ((process_stream(view.order_id), (event,)),)
+
+    def effect(self, change: Transition) -> Effect:
+        return Effect(settled=self._owed(change.before).amount)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        before, after = ({item.key for item in money_owed(view)} for view in (earlier.before, earlier.after))
+        return self.item in before - after
+
+    def _owed(self, view: OrderView) -> Item:
+        return _find(money_owed(view), self.item, "amount owed with the key")
+
+
+def _find(items: Sequence[Item], key: str, noun: str) -> Item:
+    for item in items:
+        if item.key == key:
+            return item
+    current = ", ".join(f"{item.key} ({item.tag})" for item in items) or "none"
+    raise CommandRefused(f"the order has no {noun} {key!r}; valid keys: {current}", field="item")

@@ -1,0 +1,86 @@
+"""Convert the needs-attention list (payment disputes, holds and so on) into `orderwright doctor` check results."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from orderwright.application.attention.queries import AttentionItem, AttentionQuery
+from orderwright.application.doctor.findings import Finding, State
+from orderwright.domain.process.attention.order_problems import Kind
+
+MAX_PROBLEMS_LISTED = 5
+
+
+class HealthCheck(NamedTuple):
+    """The `doctor` check for one kind of problem.
+
+    `check_id` appears in JSON output and stored alerts, so it must not change. Users see `check_title(check_id)`.
+    If problems exist, the check reports them with `severity`. Otherwise it reports `ok_message`, if that is set.
+    """
+
+    check_id: str
+    severity: State = "warn"
+    ok_message: str = ""
+
+
+CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
+    Kind.BREAKER: HealthCheck("breakers", ok_message="all circuit breakers are closed"),
+    Kind.DEAD_LETTER: HealthCheck("dead letters", ok_message="0"),
+    Kind.DISCARDED: HealthCheck("discarded letters"),
+    Kind.UNPAID: HealthCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
+    Kind.SHIPPED_AFTER_CANCEL: HealthCheck("sent anyway", "fail"),
+    Kind.PARCEL_CHECK: HealthCheck("parcel checks"),
+    Kind.STOCK_CHECK: HealthCheck("stock checks"),
+    Kind.MONEY_OWED: HealthCheck("money owed"),
+    Kind.SHORTFALL: HealthCheck("shortfalls"),
+    Kind.DISPUTE: HealthCheck("disputes"),
+    Kind.PAYMENT_CHECK: HealthCheck("payment checks"),
+    Kind.UNDELIVERED: HealthCheck("undelivered parcels"),
+    Kind.VOIDED_LABEL: HealthCheck("voided labels"),
+    Kind.SHOP_CHANGE: HealthCheck("shop changes"),
+    Kind.SHOP_SYNC: HealthCheck("shop orders"),
+    Kind.RETURN: HealthCheck("returns"),
+    Kind.RETURN_LABEL: HealthCheck("return labels"),
+    Kind.EDIT: HealthCheck("refused edits"),
+    Kind.CUSTOM_STEP: HealthCheck("refused or late steps"),
+    Kind.HOLD: HealthCheck("holds"),
+    Kind.FAILED_EMAIL: HealthCheck("failed email"),
+    Kind.UNKNOWN_SKU: HealthCheck("unknown SKUs"),
+    Kind.OVERDUE_DELIVERY: HealthCheck("overdue deliveries"),
+}
+
+
+def run_checks(query: AttentionQuery) -> Iterator[Finding]:
+    """Yield findings that list the newest problems of each kind and say how to fix the first one.
+
+    Stalled orders are left out, because `doctor.stalled_allocation` already reports them.
+    """
+    counts = query.counts()
+    for kind, check in CHECKS_BY_KIND.items():
+        items = query.page(kind, limit=MAX_PROBLEMS_LISTED).items if kind in counts else []
+        if not items:
+            if check.ok_message:
+                yield Finding(check=check.check_id, state="ok", why=check.ok_message)
+        elif kind is Kind.BREAKER:
+            for item in items:
+                fix = f"{item.action} Run: {item.command}"
+                yield Finding(check=f"breaker {item.key}", state=check.severity, why=item.detail, fix=fix)
+        elif kind is Kind.DEAD_LETTER:
+            yield Finding(
+                check=check.check_id,
+                state=check.severity,
+                why=str(counts[kind]),
+                fix="review the dead letters with `orderwright dlq list`",
+            )
+        else:
+            fix = f"{items[0].action} {items[0].command}"
+            yield Finding(
+                check=check.check_id, state=check.severity, why=_describe_problems(kind, items, counts[kind]), fix=fix
+            )
+
+
+def _describe_problems(kind: Kind, items: Sequence[AttentionItem], count: int) -> str:
+    omitted = count - MAX_PROBLEMS_LISTED
+    if kind is Kind.UNPAID:  # scripts may parse this text, which has always listed only order IDs
+        return ", ".join(str(item.order_id) for item in items) + (" and more" if omitted > 0 else "")
+    listed = "; ".join(f"{item.order_id}: {item.problem}" if item.order_id else item.problem for item in items)
+    return f"{listed}; {omitted} more in orderwright attention list --kind {kind}" if omitted > 0 else listed

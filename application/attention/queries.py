@@ -1,0 +1,197 @@
+"""List the problems that need an operator's attention.
+
+The list covers failed jobs, rejected messages, stalled orders, tripped circuit breakers, overdue deliveries,
+requested stock counts and order-specific problems such as payment disputes.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from orderwright.application.breakers.model import State
+from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
+from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
+from orderwright.application.queries.display_formatting import describe_service, describe_step
+from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.attention.order_problems import Kind, unknown_sku_item
+from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.values import Money
+
+MAX_LAG_S = 30.0
+"""Beyond this lag of the read model, callers warn that the list is incomplete."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttentionItem:
+    """A problem, the next step in words and as actions, and the CLI command to start with.
+
+    For a circuit breaker, `key` is the service name, and `detail` describes its state.
+    """
+
+    kind: Kind
+    key: str
+    problem: str
+    action: str
+    actions: tuple[Action, ...]
+    command: str
+    since: datetime | None
+    order_id: str | None = None
+    amount: Money | None = None
+    dead_letter_id: int | None = None
+    detail: str = ""
+
+
+class AttentionPage(NamedTuple):
+    """`next` is the cursor of the next page, or None on the last."""
+
+    items: Sequence[AttentionItem]
+    next: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttentionQuery:
+    """Lists open problems. The query time depends on the problems, backorders and deliveries, not on all orders."""
+
+    models: ReadModels
+    breakers: BreakerControl
+    stall: Callable[[], Stall | None]
+    projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
+    overdue: Callable[[], OverdueDeliveries]
+    suppliers: Mapping[str, str]
+
+    def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
+        """Return `limit` items, newest first. The first page also starts with all breakers.
+
+        Raises `CommandRefused` if `after` is not a cursor.
+        """
+        stall = self.stall()
+        cursor = _parse_cursor(after) if after else None
+        rows = self.models.attention(kind, limit=limit + 1, after=cursor, stalled=stall is not None)
+        if kind in {None, Kind.OVERDUE_DELIVERY}:
+            rows += [row for row in self.overdue().items(self.models) if not cursor or _position(row) < cursor]
+            rows.sort(key=_position, reverse=True)
+        breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
+        items = [*breakers, *(_item(row, stall, self.suppliers) for row in rows[:limit])]
+        return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
+
+    def counts(self) -> dict[Kind, int]:
+        """Return the number of items of each kind that has any."""
+        counts = self.models.attention_counts(stalled=self.stall() is not None)
+        counts[Kind.OVERDUE_DELIVERY] = len(self.overdue().items(self.models))
+        counts[Kind.BREAKER] = len(self._tripped_or_forced())
+        return {kind: counts[kind] for kind in Kind if counts.get(kind)}
+
+    def lag_s(self) -> float:
+        """Return the age of the oldest event that the list does not reflect yet."""
+        return self.projections(["attention"])[0].lag_s
+
+    def _tripped_or_forced(self) -> list[BreakerView]:
+        return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
+
+    def _breakers(self) -> Iterator[AttentionItem]:
+        for breaker in self._tripped_or_forced():
+            name = breaker.dependency
+            operator = next((change.who for change in self.breakers.history(name, 1)), "")
+            kind, _, subject = name.partition(":")
+            service = describe_service(name) if subject else f"the {name} service"
+            advice = f"Check {service}; the breaker closes automatically when it recovers."
+            if breaker.forced:
+                advice = "Return the breaker to automatic control."
+                action = Action(ActionName.END_BREAKER_OVERRIDE, service=name)
+            elif kind == "shop":
+                action = Action(ActionName.CHECK_SHOP, service=subject)
+            else:
+                action = Action(ActionName.SHOW_BREAKER, service=name)
+            state = _describe(breaker, operator)
+            yield AttentionItem(
+                kind=Kind.BREAKER,
+                key=name,
+                problem=f"The {name} breaker is {state}",
+                action=advice,
+                actions=(action,),
+                command=action.command,
+                since=breaker.since,
+                detail=state,
+            )
+
+
+def _describe(breaker: BreakerView, operator: str) -> str:
+    """Describe a breaker's state, who set it and why, and how many jobs it blocks."""
+    state = f"{'forced ' if breaker.forced else ''}{breaker.state.value.replace('_', '-')}"
+    since = f" since {format_time(breaker.since)}" if breaker.since else ""
+    until = f" until {format_time(breaker.forced_until)}" if breaker.forced_until else ""
+    by = f" by {operator}" if operator else ""
+    waiting = "" if breaker.dependency.startswith("shop:") else f"; {breaker.waiting} jobs waiting"  # a shop has none
+    return f"{state}{since}{until}{by}: {breaker.why}{waiting}"
+
+
+def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
+    kind = Kind(row.kind)
+    problem, action, actions, command = row.problem, row.action, row.actions, row.command
+    dead_letter = row.dead_letter_id or 0
+    if kind is Kind.DEAD_LETTER:
+        job = describe_step(row.step, row.subject) if row.step else f"process a message from {row.subject}"
+        problem = f"Could not {job}"
+        action = "Fix the cause and retry it, or discard it."
+        actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
+    elif kind is Kind.DISCARDED:
+        problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"
+        action = "Restore it, or cancel the order."
+        actions = (
+            Action(ActionName.RESTORE_DEAD_LETTER, number=dead_letter),
+            Action(ActionName.CANCEL_ORDER, row.order_id),
+        )
+    elif kind is Kind.UNKNOWN_SKU:
+        item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
+        problem, action, actions = item.problem, item.action, item.actions
+    elif kind is Kind.STOCK_CHECK and not row.order_id:
+        warehouse, sku = warehouse_and_sku(row.subject)
+        delivery = row.problem
+        problem = f"The stock of {decode_id(sku)} at {warehouse} may be too high after transfer {delivery}"
+        action = "Count the SKU there, because some units of the transfer may have been booked twice."
+        actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
+    elif kind is Kind.SHOP_SYNC:
+        action = (
+            "Fix the cause; the connector then tries again. If you ship the order by hand, first complete it in the "
+            "shop, so that it does not ship twice, and deduct its stock."
+        )
+        actions = (Action(ActionName.SYNC_SHOP, service=row.subject),)
+    elif kind is Kind.STALLED and stall:
+        problem = f"Stock is not allocated: {stall.why}"
+        action = "Get stock allocation running again."
+        actions = (Action(ActionName.RUN_DOCTOR),)
+        command = stall.fix  # it can be an SQL statement or an instruction
+    return AttentionItem(
+        kind=kind,
+        key=row.key,
+        problem=problem,
+        action=action,
+        actions=actions,
+        command=command or actions[0].command,
+        since=row.since,
+        order_id=decode_id(row.order_id) or None,
+        amount=None if row.amount is None else Money(amount=row.amount, currency=row.currency or ""),
+        dead_letter_id=row.dead_letter_id,
+    )
+
+
+def _position(row: AttentionRow) -> tuple[datetime, str, str]:
+    return row.since.astimezone(UTC), row.order_id, row.key
+
+
+def _cursor(row: AttentionRow) -> str:
+    return f"{row.since.astimezone(UTC):%Y%m%dT%H%M%S.%fZ},{row.key},{row.order_id}"
+
+
+def _parse_cursor(text: str) -> tuple[datetime, str, str]:
+    try:
+        since, *key, order_id = text.split(",") if text.isprintable() and text.count(",") > 1 else []
+        return datetime.fromisoformat(since).astimezone(UTC), order_id, ",".join(key)  # a delivery ID can have commas
+    except (ValueError, OverflowError):
+        raise CommandRefused(f"{text!r} is not a page cursor; start from the first page", field="after") from None

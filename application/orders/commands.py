@@ -1,0 +1,311 @@
+"""Commands that cancel an order, put an order on hold, release a hold or change an order's shipping address."""
+
+from collections import Counter
+from dataclasses import dataclass, field, replace
+from datetime import datetime, timedelta
+
+import msgspec
+
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    as_units,
+    with_skus,
+)
+from orderwright.application.commands.result import Effect, Status, TooLate
+from orderwright.application.commands.validation import Lines, checked_lines, one_of
+from orderwright.application.payments import money_effects
+from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
+from orderwright.application.submission import parse_note, parse_ship_to
+from orderwright.domain import order as orders
+from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
+from orderwright.domain.personal import CustomerIdentity, Person, Sealed
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Changes, on_order, require_placed
+from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.shipping.goods_checks import packing_notice
+from orderwright.domain.values import Address, Money, by_line
+
+
+@dataclass(frozen=True, kw_only=True)
+class CancelOrder(OrderCommand):
+    """Cancel all unshipped units, or only those in `lines`.
+
+    A worker then voids or refunds the payment for those units and releases their stock.
+
+    Args:
+        order_id: The shop's order ID.
+        lines: Quantities to cancel by line number (from 1), such as `{2: 1}`.
+        reason: The reason for cancelling.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "cancel"
+    records = (orders.CancellationRequested, orders.CancellationRefused)
+    explanations = ("reason", "note")
+
+    lines: Lines | None = None
+    reason: CancelReason = CancelReason.CUSTOMER
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {
+            "lines": checked_lines(self.lines),
+            "reason": one_of(CancelReason, self.reason),
+            "note": parse_note(self.note),
+        }
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        request = orders.RequestCancellation(
+            reason=self.reason,
+            note=context.encrypt(view, self.note),
+            by=context.actor,
+            at=context.now,
+            handed_over=view.handed_over(),
+            units=as_units(view, self.lines),
+        )
+        try:
+            return on_order(view, request)
+        except CommandRefused as error:
+            including_shipped = by_line(open_units(view.order, frozenset())) - by_line(view.order.cancelling_units)
+            if request.handed_over and by_line(request.units) <= including_shipped:
+                raise TooLate(error.reason, field=error.field) from None
+            raise
+
+    def status(self, change: Transition) -> Status:
+        if change.events:
+            return Status.TOO_LATE if change.find(orders.CancellationRefused) else Status.APPLIED
+        order = change.before.order
+        already_cancelled = order.cancelling or order.cancellations > len(order.cancelled_lines)
+        return Status.TOO_LATE if change.before.handed_over() and not already_cancelled else Status.NO_CHANGE
+
+    def effect(self, change: Transition) -> Effect:
+        view, units = change.before, self._requested(change.before)
+        pending = by_line(view.order.cancelling_units)
+        owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
+        is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
+        return replace(
+            money_effects.of_cancellation(view, units, is_final=is_final),
+            units=with_skus(view, units),
+            owed=Money(amount=owed, currency=require_placed(view).total.currency) if owed else None,
+        )
+
+    def notice(self, after: OrderView) -> str:
+        return packing_notice(after, after.order.cancelling_units) if after.order.cancelling else ""
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        view = earlier.before
+        # The event includes pending cancellations, and lists no units if it takes everything that is left.
+        total = self._requested(view) + by_line(view.order.cancelling_units)
+        return all(
+            by_line(event.units or open_units(view.order, view.handed_over())) == total
+            for event in earlier.find(orders.CancellationRequested)
+        )
+
+    def _requested(self, view: OrderView) -> Counter[int]:
+        if self.lines:
+            return by_line(as_units(view, self.lines))
+        return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
+
+
+@dataclass(frozen=True, kw_only=True)
+class HoldOrder(OrderCommand):
+    """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled.
+
+    An order can have several holds. An unnamed hold with another reason or note is an additional hold.
+
+    Args:
+        order_id: The shop's order ID.
+        reason: The reason for the hold.
+        note: An explanation, stored in the order's history.
+        until: An optional deadline, with a time zone.
+        name: A lowercase name without personal data, such as `legal`. Only a release with this name ends the hold.
+    """
+
+    operation = "hold"
+    records = (orders.HoldPlaced,)
+
+    reason: HoldReason = HoldReason.OTHER
+    note: str = ""
+    until: datetime | None = None
+    name: str | None = None
+
+    def validate(self) -> dict[str, object]:
+        if self.until and self.until.utcoffset() is None:
+            raise CommandRefused(f"{self.until} needs a time zone, such as +00:00 for UTC", field="until")
+        if self.name is not None and not is_valid_name(self.name):
+            raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
+        return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        holds = view.order.holds
+        same = next((hold for hold in holds.values() if self._describes(hold, context.decrypt(hold.note))), None)
+        if same is None and self.name in holds:
+            raise CommandRefused(
+                f"the order already has a hold named {self.name}, with another reason or note; use another name",
+                field="name",
+            )
+        if same and not self._has_deadline_of(same, context):
+            deadline = f"the deadline {format_time(same.until)}" if same.until else "no deadline"
+            raise CommandRefused(
+                f"the order already has this hold, with {deadline}; to change that, place a hold with a new name and "
+                f"then release the hold {same.name}",
+                field="until",
+            )
+        hold = orders.PlaceHold(
+            reason=self.reason,
+            note=context.encrypt(view, self.note),
+            by=context.actor,
+            at=context.now,
+            until=self.until,
+            name=same.name if same else self.name or generated_name(view.order, self.reason),
+        )
+        return on_order(view, hold)
+
+    def notice(self, after: OrderView) -> str:
+        holds = after.order.holds
+        return f"the order has {len(holds)} holds: {', '.join(holds)}" if len(holds) > 1 else ""
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        hold = earlier.after.order.all_holds[-1]
+        note = context.decrypt(hold.note)
+        return self._describes(hold, self.note if note is None else note) and self._has_deadline_of(hold, context)
+
+    def _describes(self, hold: orders.Hold, note: str | None) -> bool:
+        name = hold.name if hold.is_named else None
+        return (name, hold.reason, note) == (self.name, self.reason, self.note)
+
+    def _has_deadline_of(self, hold: orders.Hold, context: CommandContext) -> bool:
+        """Also accept the same duration, because a caller that repeats a request may add it to the current time."""
+        if self.until is None or hold.until is None or self.until == hold.until:
+            return self.until == hold.until
+        return abs((self.until - context.now) - (hold.until - hold.at)) < timedelta(minutes=1)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReleaseOrder(OrderCommand):
+    """Release the hold that has the given `name` or, without a name, every hold that was placed without one.
+
+    If the hold rule returned a list of reasons, each of those needs its own release.
+
+    Args:
+        order_id: The shop's order ID.
+        reason: The reason of the unnamed holds to release. Defaults to all reasons.
+        note: An explanation, stored in the order's history.
+        name: The name of the hold to release.
+    """
+
+    operation = "release"
+    records = (orders.HoldReleased,)
+
+    reason: HoldReason | None = None
+    note: str = ""
+    name: str | None = None
+
+    def validate(self) -> dict[str, object]:
+        if self.name is not None and not is_valid_name(str(self.name).lower()):
+            raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
+        return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        release = orders.ReleaseHold(
+            reason=None, note=context.encrypt(view, self.note), by=context.actor, at=context.now
+        )
+        holds = holds_to_release(view.order, self.reason, self.name or "")
+        return on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
+
+    def effect(self, change: Transition) -> Effect:
+        return money_effects.of_release(change)
+
+    def notice(self, after: OrderView) -> str:
+        holds = () if after.order.closed else after.order.holds
+        return f"the order is still on hold: {', '.join(holds)}" if holds else ""
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        released = earlier.find(orders.HoldReleased)
+        try:
+            holds = holds_to_release(earlier.before.order, self.reason, self.name or "")
+        except CommandRefused:
+            return False
+        # Version 0.3.0 released only one unnamed hold of each reason.
+        has_same_reasons = {hold.reason for hold in holds} == {event.reason for event in released}
+        return has_same_reasons and {event.name or event.reason for event in released} <= {hold.name for hold in holds}
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChangeAddress(OrderCommand):
+    """Send the unshipped units to another address.
+
+    Args:
+        order_id: The shop's order ID.
+        address: The new shipping address.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "address"
+    records = (orders.ShippingAddressChanged,)
+
+    address: Address = field(repr=False)
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
+
+    def notice(self, after: OrderView) -> str:
+        return packing_notice(after, ())
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        person = with_address(view, self.address, context)
+        if person is None:
+            return ()
+        change = orders.ChangeShippingAddress(
+            person=person,
+            country=self.address.country,
+            by=context.actor,
+            at=context.now,
+            note=context.encrypt(view, self.note),
+            handed_over=view.handed_over(),
+        )
+        return on_order(view, change)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        person = _key_store(context).decrypt_person(require_placed(earlier.after).person)
+        return person is None or person.ship_to == self.address
+
+
+def with_address(view: OrderView, address: Address, context: CommandContext) -> Sealed | None:
+    """Return the order's personal data with another shipping address, or None if the address is the same."""
+    key_store = _key_store(context)
+    person = key_store.decrypt_person(require_placed(view).person)
+    if person is None:
+        raise CommandRefused(
+            "the personal data of this order was erased (GDPR erasure), so its address cannot be changed"
+        )
+    if person.ship_to == address:
+        return None
+    moved = msgspec.structs.replace(person, ship_to=address)
+    return wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store)
+
+
+def _key_store(context: CommandContext) -> KeyStore:
+    if context.key_store is None:
+        raise Misconfigured(
+            "cannot encrypt the new shipping address because no encryption key store is configured; pass "
+            "`key_store` when you create the CommandHandler"
+        )
+    return context.key_store
+
+
+def _encrypt(person: Person, view: OrderView, key_store: KeyStore) -> Sealed:
+    """Encrypt personal data. This stores a new key if the order predates encryption."""
+    owner = require_placed(view).person.owner
+    key = key_store.key(owner) if owner else None
+    if key is None:
+        customer = CustomerIdentity(customer_id=person.customer_id, order_id=view.order_id, email=person.email)
+        [key] = key_store.get_or_create_keys([customer])
+    return key.encrypt_person(person)

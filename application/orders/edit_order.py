@@ -1,0 +1,290 @@
+"""The command that swaps, adds and removes goods of an order before they ship."""
+
+from collections.abc import Container, Sequence
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from msgspec import structs
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
+from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
+from orderwright.application.commands.validation import Lines, checked_lines, positive
+from orderwright.application.payments.payment_tokens import stored_token
+from orderwright.application.submission import parse_note, parse_token
+from orderwright.application.submission.order_update_validation import parse_label, parse_text
+from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
+from orderwright.domain.bundles import Recipe, as_ordered, expand_lines
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import editing
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.domain.order.events import EditRequested, ShippingPolicy
+from orderwright.domain.personal import Note
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.process.edits import goods as edit_goods
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.capture_amounts import value_remaining
+from orderwright.domain.process.payments.forecast import to_refund, to_release
+from orderwright.domain.process.scheduling import release_date
+from orderwright.domain.process.shipping.goods_checks import packing_notice
+from orderwright.domain.streams import order_stream, stock_stream
+from orderwright.domain.values import Money, by_line, subtract_units
+
+L = TypeVar("L", Swap, NewLine)
+
+ENCRYPTED_PAYER = "another method"
+"""The stored `paid_by` of an edit whose own text is encrypted."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class EditOrder(OrderCommand):
+    """Swap, add and remove goods that have not shipped, all or nothing.
+
+    A worker stops the parcels, takes any second payment, and then applies the edit. If a parcel has left or the payment
+    fails, the order stays as it was and needs attention. `Order.edits` shows the outcome.
+
+    Args:
+        order_id: The shop's order ID.
+        swap: The units to replace by another SKU.
+        add: The lines to add.
+        remove: Quantities to remove by line number (from 1), such as `{2: 1}`.
+        payment: The token of the payment method for a higher total. Only the difference is charged.
+        paid_by: Instead of `payment`, how the shop has collected the difference, such as `Bank transfer`. It is stored
+            encrypted, like a note.
+        revision: The `Order.revision` on which the edit is based. If it has changed, the edit is a conflict.
+        notify: Whether to email the customer once the edit is applied.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "edit"
+    records = (EditRequested,)
+    reads_new_stock = True
+
+    swap: Sequence[Swap] = ()
+    add: Sequence[NewLine] = ()
+    remove: Lines | None = None
+    payment: str | None = field(default=None, repr=False)
+    paid_by: str | None = None
+    revision: int | None = None
+    notify: bool = False
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if not (self.swap or self.add or self.remove):
+            raise CommandRefused("name at least one line to swap, add or remove")
+        if self.payment is not None and self.paid_by is not None:
+            raise CommandRefused("give either a payment token or who collected the money, not both", field="paid_by")
+        return {
+            "swap": tuple(_checked(line, Swap, "swap") for line in self.swap),
+            "add": tuple(_checked(line, NewLine, "add") for line in self.add),
+            "remove": checked_lines(self.remove or None),
+            "payment": None if self.payment is None else parse_token(self.payment),
+            "paid_by": None if self.paid_by is None else parse_label(self.paid_by, "paid_by"),
+            "note": parse_note(self.note),
+        }
+
+    def new_skus(self, view: OrderView) -> set[str]:
+        lines: list[Swap | NewLine] = [*self.swap, *self.add]
+        kept = {part.sku for recipe in self._kept_recipes(view).values() for part in recipe}
+        return kept | {encode_id(line.sku) for line in lines}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        self._require_editable(view)
+        edit = self._request(view, context, _stocked(self.new_skus(view), context))
+        unshipped = open_units(view.order, view.handed_over())
+        if not editing.is_possible(view.order, edit, view.handed_over()):
+            shipped = as_ordered(require_placed(view).bundles, subtract_units(edit.units, unshipped))
+            if not shipped:
+                raise TooLate("nothing is left to ship")
+            is_download = any(line.digital and line.number == shipped[0].line for line in require_placed(view).lines)
+            raise TooLate(f"line {shipped[0].line} {'was delivered as a download' if is_download else 'has shipped'}")
+        if not (edit.lines or subtract_units(unshipped, edit.units)):
+            raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
+        edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))
+        edit = structs.replace(edit, out_of_stock=edit_goods.preview(view, edit, context).out_of_stock)
+        _require_shippable(view, edit)
+        self._require_payment(view, edit, context)
+        return ((order_stream(view.order_id), (edit,)),)
+
+    def effect(self, change: Transition) -> Effect:
+        view, [edit] = change.before, change.find(EditRequested)
+        applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
+        edited = edits.as_edited(view, edit, edit.at)
+        before, value = value_remaining(view).amount, value_remaining(edited).amount
+        refunded = _money(
+            view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled or view.order.edits else 0)
+        )
+        return Effect(
+            units=with_skus(view, by_line(edit.units)),
+            added=tuple(
+                AddedLine(
+                    number=line.number,
+                    sku=decode_id(line.sku),
+                    quantity=line.quantity,
+                    amount=line.amount,
+                    digital=line.digital,
+                )
+                for line in edit.ordered_lines()
+            ),
+            total=applied.total,
+            surcharge=_money(view, edit.due if edit.token else 0),
+            settled=_money(view, edit.due if edit.paid_by else 0),
+            released=_money(view, to_release(view, value) - to_release(view, before)),
+            refunded=refunded,
+            refund_condition="after the rest has shipped" if refunded else "",
+            owed=_money(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
+            out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
+            changed_parcels=edit_goods.parcels_to_repack(view, edit),
+            revision=edits.revision(view),
+        )
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        try:
+            edit = self._request(earlier.before, context)
+        except CommandRefused:
+            return False
+        [stored] = earlier.find(EditRequested)
+        is_same_token = stored.token in {edit.token, self.payment}  # earlier releases did not encrypt it
+        payer = context.decrypt(stored.paid_by_note) if stored.paid_by_note else stored.paid_by
+        return is_same_token and payer == (self.paid_by or "") and _is_same_request(edit, stored)
+
+    def notice(self, after: OrderView) -> str:
+        edit = after.order.edits[-1] if after.order.edits else None
+        if edit and edit.refusal:
+            return f"edit {edit.request.number} was not applied: {edit.refusal.explanation()}"
+        if not (pending := after.order.editing):
+            return ""
+        packed = packing_notice(after, () if pending.lines else pending.units)
+        awaited = "the parcels have stopped"
+        if edits.payment_must_wait(after):
+            awaited = "the risk check, any fraud hold and any custom step before `authorize` allow its payment"
+        return "; ".join(filter(None, (f"a worker applies the edit once {awaited}", packed)))
+
+    def _require_editable(self, view: OrderView) -> None:
+        if self.revision not in {None, edits.revision(view)}:
+            raise OrderChanged(f"the order is at revision {edits.revision(view)}, not {self.revision}; review it again")
+        if view.order.editing or view.order.cancelling:
+            change = "another edit" if view.order.editing else "a cancellation"
+            raise OrderChanged(f"{change} of the order is in progress; review the order when it has finished")
+        if view.returns.link:
+            raise CommandRefused("a replacement order cannot be edited; cancel it and send another replacement")
+        if len(require_placed(view).lines) + len(self.swap) + len(self.add) > MAX_LINES:
+            raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
+
+    def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
+        """Return the recipes as ordered of the lines that keep their SKU. That of an ordinary line is empty."""
+        placed = require_placed(view)
+        lines = placed.lines_by_number()
+        recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
+        swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
+        return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
+
+    def _request(self, view: OrderView, context: CommandContext, stocked: Container[str] = ()) -> EditRequested:
+        swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
+        add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
+        remove = dict(self.remove or ())
+        recipes = {**context.recipes, **self._kept_recipes(view)}
+        units, lines = editing.changed_lines(view.order, view.handed_over(), remove, swaps, add, stocked)
+        lines, bundles = expand_lines(lines, recipes, lines[-1].number + 1 if lines else 0)
+        payer = self._encrypted_payer(view, context)
+        return EditRequested(
+            number=len(view.order.edits) + 1,
+            units=units,
+            lines=lines,
+            bundles=bundles,
+            token=stored_token(self.payment or "", view, context),
+            paid_by=ENCRYPTED_PAYER if payer else self.paid_by or "",
+            paid_by_note=payer,
+            notify=self.notify,
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            at=context.now,
+        )
+
+    def _encrypted_payer(self, view: OrderView, context: CommandContext) -> Note:
+        """Return `paid_by` encrypted. Return "" if the order has no key, or if the text only names the order's shop."""
+        if not self.paid_by or self.paid_by == require_placed(view).shop:
+            return ""
+        note = context.encrypt(view, self.paid_by)
+        return "" if note == self.paid_by else note
+
+    def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
+        total = require_placed(view).total
+        if (
+            view.process.settled
+            and editing.apply(view.order, edit, view.handed_over(), edit.at).total.amount > total.amount
+        ):
+            raise CommandRefused("money for this order was paid back outside Orderwright; submit a separate order")
+        is_paid = bool(edit.token or edit.paid_by)
+        if is_paid and not edit.due:
+            raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
+        if edit.due and not is_paid:
+            due = format_money(Money(amount=edit.due, currency=total.currency))
+            raise CommandRefused(
+                f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
+                "(--payment), or say how the shop has collected it (--paid-by)",
+                field="payment",
+            )
+        if edit.token.startswith(context.policy.paid_before) and edit.token in (
+            *view.order.payment_tokens(),
+            *view.payment.references(),
+        ):
+            raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
+
+
+def _checked(line: L, kind: type[L], name: str) -> L:
+    if not isinstance(line, kind):
+        raise CommandRefused(f"must contain {kind.__name__} objects", field=name)
+    limits = {"line": MAX_LINES, "quantity": MAX_QUANTITY, "amount": MAX_AMOUNT, "weight_g": MAX_WEIGHT}
+    limits["tax"] = line.amount if type(line.amount) is int else 0
+    for key, limit in limits.items():
+        value = getattr(line, key, None)
+        if value is not None and key in {"line", "quantity"}:
+            positive(value, f"{name}.{key}")
+        if value is not None and (type(value) is not int or not 0 <= value <= limit):
+            raise CommandRefused(f"must be a whole number from 0 to {limit}, not {value!r}", field=f"{name}.{key}")
+    texts = {key: parse_text(text, f"{name}.{key}") for key in ("name", "line_id") if (text := getattr(line, key, ""))}
+    return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
+
+
+def _stocked(skus: set[str], context: CommandContext) -> set[str]:
+    """Return the SKUs of which a warehouse has a stock record or is a supplier, and the bundles that contain one."""
+
+    def is_known(sku: str, warehouse: str) -> bool:
+        return sku in context.policy.setup_of(warehouse).skus or context.stock.version(stock_stream(warehouse, sku)) > 0
+
+    parts = {sku: [sku, *(part.sku for part in context.recipes.get(sku, ()))] for sku in skus}
+    return {sku for sku in skus if any(is_known(part, w.id) for part in parts[sku] for w in context.warehouses)}
+
+
+def _require_shippable(view: OrderView, edit: EditRequested) -> None:
+    """Refuse added goods that the shipping policy would cancel at once, or that a custom step could not cover."""
+    is_cancelling = require_placed(view).policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
+    if is_cancelling and edit.out_of_stock:
+        raise CommandRefused(
+            f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
+            "receive the stock first, or choose other goods"
+        )
+    if edit.lines and (step := progress.unrepeatable_step(view)):
+        raise CommandRefused(
+            f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
+            "separate order for what the edit adds"
+        )
+
+
+def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
+    """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
+    same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "notify"))
+    first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
+    second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
+    return same_fields and first_lines == second_lines
+
+
+def _money(view: OrderView, amount: int) -> Money | None:
+    return Money(amount=amount, currency=require_placed(view).total.currency) if amount > 0 else None

@@ -1,0 +1,236 @@
+"""Query one order with its status and events. Reads the event store, so only the promise dates can lag."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Any
+
+from msgspec.structs import replace
+
+from orderwright.application.breakers.operator_actions import BreakerControl
+from orderwright.application.custom_steps.queries import OrderStep, order_steps
+from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.engine.service_messages import reveal_message
+from orderwright.application.orders.order_status import (
+    BlockingReason,
+    describe_backorder,
+    describe_custom_steps,
+    describe_holds,
+    describe_open_returns,
+    describe_outcome,
+    describe_status,
+)
+from orderwright.application.ports.encryption import Decryptor, KeyStore
+from orderwright.application.ports.health_queries import JobDiagnosis
+from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
+from orderwright.application.projections.order_summary import OrderSummary, fold_order
+from orderwright.application.projections.order_timeline import summarize
+from orderwright.application.queries.event_view import display_data, redacted
+from orderwright.application.queries.point_in_time import AsOf, check_position, includes
+from orderwright.application.stock.promises import PromiseQuery
+from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.attention.order_problems import Item, order_items, possible_unknown_skus
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.jobs import JobRow, Step
+from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.process.steps.job_dependencies import dependency_of
+from orderwright.domain.values import OrderLine
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderEvent:
+    """A stored event with a one-line `summary` and its decrypted or redacted `data`."""
+
+    recorded: RecordedEvent
+    stream: str
+    type: str
+    summary: str
+    data: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderDetail:
+    """An order with its events, jobs and status.
+
+    `unpaid` lists the parcels that shipped without payment. `stall` is set if the order is waiting for stock allocation
+    and allocation has stalled.
+    """
+
+    summary: OrderSummary
+    view: OrderView
+    lines: Sequence[OrderLine]
+    events: Sequence[OrderEvent]
+    runs: Sequence[JobRow]
+    unpaid: Sequence[int]
+    stall: Stall | None
+    status: BlockingReason
+    is_unknown_sku: Callable[[str], bool]
+    suppliers: Mapping[str, str]
+    is_historical: bool = False
+    steps: Sequence[OrderStep] = ()
+
+    @property
+    def attention(self) -> list[Item]:
+        """The order's problems that need an operator's attention, except for its failed jobs."""
+        if self.is_historical:
+            return []
+        backordered = possible_unknown_skus(self.view, self.suppliers)
+        unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
+        return [*order_items(self.view), *unknown]
+
+    @property
+    def components(self) -> list[OrderLine]:
+        """The component lines of the bundles in `lines`."""
+        placed = require_placed(self.view)
+        bundles = {bundle.line.number for bundle in placed.bundles}
+        return [line for line in placed.lines if line.bundle in bundles]
+
+    @property
+    def paid_at_checkout(self) -> int:
+        """The minor units that the checkout captured. `summary.captured` counts only those applied to a parcel."""
+        return sum(self.view.payment.accepted.values())
+
+    @property
+    def person(self) -> Mapping[str, Any] | str:
+        """The latest personal data, or a placeholder if it is redacted or erased."""
+        versions: list[Mapping[str, Any] | str] = [
+            event.data["person"] for event in self.events if "person" in event.data
+        ]
+        return versions[-1]
+
+    @property
+    def notes(self) -> list[OrderEvent]:
+        """The events after placement that carry a note."""
+        return [event for event in self.events[1:] if event.data.get("note") and not _holds_step_data(event)]
+
+
+def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -> Sequence[RecordedEvent]:
+    """Return an order's events, optionally up to `as_of`. Raises `CommandRefused` if there are none."""
+    events = store.read_orders([order_id])
+    if not events:
+        raise CommandRefused(f"there is no order {decode_id(order_id)}")
+    if as_of is None:
+        return events
+    check_position(store, as_of)
+    if not includes(as_of, placed := events[0]):
+        raise CommandRefused(
+            f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at "
+            f"{format_time(placed.recorded_at)} (event log position {placed.position})"
+        )
+    return list(takewhile(lambda recorded: includes(as_of, recorded), events))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderDetailQuery:
+    store: QueryStore
+    is_unknown_sku: Callable[[str], bool]
+    suppliers: Mapping[str, str]
+    diagnosis: JobDiagnosis
+    keys: Callable[[], KeyStore]
+    breakers: Callable[[], BreakerControl]
+    stall: Callable[[], Stall | None]
+    promises: PromiseQuery
+
+    def get(self, order_id: str, *, personal_data: bool = False, as_of: AsOf | None = None) -> OrderDetail:
+        """Return the order, or raise `CommandRefused`. The shop's customer ID is included even when redacted.
+
+        With `as_of`, return its past state. That has no jobs, because the job queue keeps no history.
+        """
+        events, keys = order_events(self.store, order_id, as_of), self.keys()
+        summary = fold_order(events)
+        view = view_of(order_id, _with_payers(events, keys) if personal_data else events)
+        jobs = self.store.runs(order_id) if as_of is None else []
+        if personal_data:
+            jobs = [_with_message(job, view, keys) for job in jobs]
+        summary.order_id = decode_id(summary.order_id)
+        summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
+        owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
+        stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
+        if stall and order_id not in stall.orders:
+            stall = None
+        # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
+        tokens = personal_data and keys.decrypt(events[0].event.person) is not None
+        return OrderDetail(
+            summary=summary,
+            view=view,
+            lines=require_placed(view).ordered_lines(),
+            events=[_event(event, summary, keys if personal_data else None, tokens=tokens) for event in events],
+            runs=jobs,
+            unpaid=owed,
+            stall=stall,
+            status=self._status(summary, view, jobs, stall, is_unpaid=bool(owed))
+            if as_of is None
+            else _past(events[-1]),
+            is_unknown_sku=self.is_unknown_sku,
+            suppliers=self.suppliers,
+            is_historical=as_of is not None,
+            steps=order_steps(view, keys if personal_data else None),
+        )
+
+    def _status(
+        self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
+    ) -> BlockingReason:
+        services = {job.parked_on or dependency_of(job) for job in jobs if job.state == "ready"} - {""}
+        breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
+        lease_owner = next((job.holder for job in jobs if job.state == "running" and job.holder), None)
+        worker = self.diagnosis.holder(lease_owner) if lease_owner else ""
+        stalled = stall.why if stall else ""
+        return describe_status(
+            summary,
+            jobs,
+            breakers,
+            now=self.store.now(),
+            worker=worker,
+            stalled=stalled,
+            unpaid=is_unpaid,
+            hold=describe_holds(view),
+            wait=describe_custom_steps(view),
+            backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
+            returns=describe_open_returns(view),
+        )
+
+
+def _with_payers(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:
+    """Yield the events with the decrypted text of how the shop collected each edit's payment."""
+    payers: dict[int, str] = {}
+    for recorded in events:
+        event = recorded.event
+        if isinstance(event, EditRequested) and event.paid_by_note:
+            payers[event.number] = keys.decrypt_note(event.paid_by_note)
+            event = replace(event, paid_by=payers[event.number])
+        elif isinstance(event, OrderEdited) and event.settled and event.number in payers:
+            event = replace(event, settled=replace(event.settled, by=payers[event.number]))
+        yield replace(recorded, event=event)
+
+
+def _with_message(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:
+    return job._replace(last_error=job.last_error and reveal_message(job.last_error, view, job.key, keys))
+
+
+def _holds_step_data(entry: OrderEvent) -> bool:
+    event = entry.recorded.event
+    return isinstance(event, CustomStepReturned) or (isinstance(event, CustomStepSignaled) and event.outcome == "done")
+
+
+def _past(last: RecordedEvent) -> BlockingReason:
+    return BlockingReason("waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at)
+
+
+def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
+    event, summary = recorded.event, summarize(recorded.event)
+    if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:
+        change = "closed" if isinstance(event, OrderClosed) else "outcome corrected"
+        summary = f"{change}: {describe_outcome(event.outcome, order.parcel_details)}"
+    return OrderEvent(
+        recorded=recorded,
+        stream=decode_id(recorded.stream),
+        type=type(event).__name__,
+        summary=summary,
+        data=redacted(event) if keys is None else display_data(event, keys, tokens=tokens),
+    )

@@ -1,0 +1,84 @@
+"""Describe an order's edits, and what they did to its lines, for the CLI and the dashboard."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order.state import Edit
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.values import Money, Units
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EditSummary:
+    """An edit as text. `status` is `pending`, `applied` or `refused`, and `reason` explains a refusal."""
+
+    number: int
+    status: str
+    removed: str
+    added: str
+    second_payment: str
+    reason: str
+    by: str
+    at: datetime
+
+
+def edit_summaries(view: OrderView) -> list[EditSummary]:
+    """Return the order's edits, oldest first."""
+    return [
+        EditSummary(
+            number=edit.request.number,
+            status=edit.status,
+            removed=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in _removed(view, edit)),
+            added=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in edit.request.ordered_lines()),
+            second_payment=_second_payment(view, edit),
+            reason=edit.refusal.explanation() if edit.refusal else "",
+            by=edit.request.by,
+            at=edit.request.at,
+        )
+        for edit in view.order.edits
+    ]
+
+
+def second_payments(view: OrderView) -> Iterator[tuple[int, str, Money]]:
+    """Yield (edit number, `captured`, `failed` or `pending`, amount) for each payment that an edit started."""
+    for number, surcharge in view.payment.surcharges.items():
+        yield number, surcharge.status if surcharge.is_settled() else "pending", surcharge.amount
+
+
+def line_changes(view: OrderView) -> dict[int, str]:
+    """Return what the applied edits did to each line, such as `1 replaced by edit 2`."""
+    submitted = {line.number: line.replaces or line.number for line in require_placed(view).ordered_lines()}
+    changes = defaultdict[int, list[str]](list)
+    for edit in (edit for edit in view.order.edits if edit.status == "applied"):
+        request, removed, not_replaced = edit.request, _removed(view, edit), Counter[int]()
+        for units in removed:
+            not_replaced[submitted[units.line]] += units.quantity
+        for line in request.ordered_lines():
+            not_replaced[line.replaces] -= line.quantity
+            origin = f" in place of line {line.replaces}" if line.replaces else ""
+            changes[line.number].append(f"added by edit {request.number}{origin}")
+        for units in removed:
+            verb = "removed" if not_replaced[submitted[units.line]] > 0 else "replaced"
+            changes[units.line].append(f"{units.quantity} {verb} by edit {request.number}")
+    return {number: ", ".join(texts) for number, texts in changes.items()}
+
+
+def _removed(view: OrderView, edit: Edit) -> tuple[Units, ...]:
+    return as_ordered(require_placed(view).bundles, edit.request.units)
+
+
+def _second_payment(view: OrderView, edit: Edit) -> str:
+    request = edit.request
+    for number, status, amount in second_payments(view):
+        if number == request.number:
+            return f"{format_money(amount)} {status}"
+    due = format_money(Money(amount=request.due, currency=require_placed(view).total.currency))
+    if request.paid_by:
+        return f"{due} paid by {request.paid_by}"
+    return f"{due} pending" if request.token and edit.status == "pending" else ""

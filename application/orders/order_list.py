@@ -1,0 +1,84 @@
+"""Query filtered order lists and order totals from the read models."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.orders.order_search import Matches, search_orders
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.projections.query_interface import (
+    ListedOrder,
+    OrderFilter,
+    ReadModelRouter,
+    ReadModels,
+    Total,
+)
+from orderwright.domain.id_encoding import decode_id
+
+PAGE = 500
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderListQuery:
+    """Lists and counts orders.
+
+    If the database login cannot read the customers' encryption keys, the store from `keys` returns placeholders and the
+    store from `search_keys` raises an error.
+    """
+
+    models: ReadModelRouter
+    keys: Callable[[], KeyStore]
+    search_keys: Callable[[], KeyStore]
+    stall: Callable[[], Stall | None]
+
+    def find(
+        self,
+        criteria: OrderFilter,
+        *,
+        limit: int = 50,
+        before: int | None = None,
+        at_least: int = 0,
+        personal_data: bool = False,
+    ) -> Iterator[ListedOrder]:
+        """Yield matching orders, newest first.
+
+        `before` is a cursor: the `placed_position` of the last order seen. `at_least` is an event position that the
+        read models must have reached. `personal_data` replaces pseudonyms with the shop's customer IDs.
+        """
+        stalled = self.stall() is not None
+
+        def next_page(models: ReadModels) -> list[ListedOrder]:
+            return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
+
+        needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
+        needed += ["attention", "stock_levels"] if criteria.stuck else []
+        while limit:
+            page = self.models.query(next_page, models=needed, at_least=at_least)
+            names = (
+                self.keys().customer_ids([order.summary.customer_id for order in page])
+                if personal_data and page
+                else {}
+            )
+            for order in page:
+                row = order.summary
+                row.order_id, row.customer_id = decode_id(row.order_id), names.get(row.customer_id, row.customer_id)
+                yield order
+            if len(page) < PAGE:
+                return
+            limit -= len(page)
+            before = page[-1].summary.placed_position
+
+    def search(self, text: str) -> Matches:
+        """Return the orders with this tracking number, or with this number in their ID."""
+        return search_orders(self.models.on_primary(), text)
+
+    def customers_by_email(self, email: str) -> list[str]:
+        """Return the pseudonyms that used this address, for `OrderFilter.customers`."""
+        return self.search_keys().owners_by_email(email)
+
+    def counts(self) -> dict[str, int]:
+        """Return the number of orders in each stage."""
+        return self.models.on_primary().counts()
+
+    def totals(self) -> list[Total]:
+        return self.models.on_primary().totals()

@@ -1,0 +1,286 @@
+"""Summarize an order's status in one sentence: what blocks the order, or what happens next."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Any, Protocol
+
+from orderwright.application.breakers.model import State
+from orderwright.application.queries.display_formatting import (
+    counted,
+    describe_service,
+    describe_step,
+    format_duration,
+    spaced,
+)
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
+from orderwright.domain.process.core.jobs import JobRow, Step
+from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.steps.job_dependencies import dependency_of
+from orderwright.domain.process.stock.promise_dates import Promise
+from orderwright.domain.returns import ReturnStatus
+
+if TYPE_CHECKING:
+    from orderwright.application.breakers.operator_actions import BreakerView
+
+OVERDUE_AFTER = timedelta(minutes=1)
+"""Healthy workers claim a due job well within this time."""
+
+
+class OrderState(Protocol):
+    """The fields of an order summary that determine its status."""
+
+    outcome: str | None
+    holds: list[str]
+    stage: str
+    units_backordered: int
+    parcel_details: list[dict[str, Any]]
+
+
+@dataclass(frozen=True, slots=True)
+class BlockingReason:
+    """An order's status message.
+
+    `tone` is "stuck" (needs an operator), "waits", "moves" or "ended". `detail` adds context such as the last error. If
+    `at` is set, the caller appends it to the message in the reader's time zone.
+    """
+
+    tone: str
+    message: str
+    detail: str = ""
+    at: datetime | None = None
+    worker: str = ""
+    """The process that runs the current job."""
+    for_staff: str = ""
+    """The message without the runbook's technical terms, if it has any. The dashboard shows this one."""
+
+
+def describe_status(  # noqa: PLR0913 - the extra arguments are optional
+    order: OrderState,
+    jobs: Sequence[JobRow],
+    breakers: Mapping[str, "BreakerView"],
+    *,
+    now: datetime,
+    worker: str = "",
+    stalled: str = "",
+    unpaid: bool = False,
+    hold: BlockingReason | None = None,
+    wait: BlockingReason | None = None,
+    backorder: BlockingReason | None = None,
+    returns: str = "",
+) -> BlockingReason:
+    """Return the first status that applies, starting with those that need an operator.
+
+    `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
+    result of `describe_holds`, `wait` that of `describe_custom_steps`, `backorder` that of `describe_backorder`, and
+    `returns` that of `describe_open_returns`.
+    """
+    work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
+    status = (
+        _stuck(order, jobs, stalled, hold, unpaid=unpaid)
+        or _running(work, worker)
+        or _blocked_by_breaker(jobs, breakers, now)
+        or _due(work, now)
+        or wait
+        or _waiting(order, jobs, now, backorder)
+    )
+    if returns and order.outcome and status.tone == "ended":
+        return BlockingReason("ended", f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}")
+    return status
+
+
+def describe_outcome(outcome: str, parcels: Sequence[dict[str, Any]]) -> str:
+    """Return an outcome as display text. `partially_delivered` also covers orders whose parcels all arrived."""
+    if outcome == "partially_delivered" and not any(parcel["state"] in {"lost", "returned"} for parcel in parcels):
+        return "delivered, except for the cancelled units"
+    return spaced(outcome)
+
+
+def describe_holds(view: OrderView) -> BlockingReason | None:
+    """Return the status of an order whose holds have a name, a known cause or a deadline."""
+    holds = view.order.holds
+    causes = {name: cause for name in holds if (cause := hold_cause(view, name))}
+    deadline = min((hold.until for hold in holds.values() if hold.until and view.has_unshipped_goods()), default=None)
+    if not (causes or deadline or any(name != hold.reason for name, hold in holds.items())):
+        return None
+    message = f"On hold ({', '.join(map(hold_label, holds.values()))})"
+    message += f": {'; '.join(causes.values())}." if causes else "."
+    message += "".join(dict.fromkeys(f" {hold_advice(view, name)[0]}" for name in causes))
+    if deadline:
+        message += " If the hold remains, unshipped units will be cancelled at"
+    return BlockingReason("stuck", message, at=deadline)
+
+
+def describe_custom_steps(view: OrderView) -> BlockingReason | None:
+    """Return the status of an order that waits for a custom step."""
+    for status, outcome in (("refused", "was refused"), ("timed_out", "timed out")):
+        if task := next((task for task in tasks(view) if task.run.status == status), None):
+            message = f"The step {task.label} {outcome}. An operator must retry, complete or skip it."
+            return BlockingReason("stuck", message, task.run.reason)
+    waiting = [task.label for task in tasks(view) if task.run.status == "waiting"]
+    return BlockingReason("waits", f"Waiting for the step {' and the step '.join(waiting)}.") if waiting else None
+
+
+def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | None:
+    """Return the status of a backordered order, with the dates on which its stock is expected."""
+    if not (view.order.waits() and view.order.placed):
+        return None
+    missing = as_ordered(view.order.placed.bundles, [backorder.units for backorder in view.order.backorders])
+    message = _out_of_stock(sum(units.quantity for units in missing))
+    if promise.expected_on:
+        message += f" The stock is expected on {promise.expected_on}."
+    elif promise.too_late:
+        message += f" The stock is expected on {promise.too_late}, but the backorder expires first."
+        message += " To prevent the cancellation, swap the items or raise backorder_wait_s."
+    elif promise.lines:
+        dates = ", ".join(f"line {number} on {day}" for number, day in sorted(promise.lines.items()))
+        message += f" Stock is expected for {dates}; the rest has no date."
+    return BlockingReason("waits", message)
+
+
+def describe_open_returns(view: OrderView) -> str:
+    """Return a sentence for each return that waits for a decision, for its goods or for a settlement."""
+    awaited = {ReturnStatus.REQUESTED: "approval", ReturnStatus.APPROVED: "its goods"}
+    return " ".join(
+        f"Return {number} is waiting for {awaited.get(item.status, 'settlement')}."
+        for number, item in view.returns.by_number.items()
+        if item.is_open()
+    )
+
+
+def _out_of_stock(units: int) -> str:
+    return f"Backordered: {units} {'unit is' if units == 1 else 'units are'} out of stock."
+
+
+def _stuck(
+    order: OrderState, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
+) -> BlockingReason | None:
+    if dead := next((job for job in jobs if job.state == "dead"), None):
+        start = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review"
+        return BlockingReason(
+            "stuck", f"{start} the dead letter.", dead.last_error or "", for_staff=f"{start} the failure."
+        )
+    if unpaid:
+        return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
+    if order.outcome is None and order.holds:
+        return hold or BlockingReason(
+            "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
+        )
+    return (
+        BlockingReason("stuck", "Waiting for stock allocation, which is stalled for all orders.", stalled)
+        if stalled
+        else None
+    )
+
+
+def _is_routine_tracking(order: OrderState, job: JobRow, now: datetime) -> bool:
+    """Return whether the job tracks a parcel in transit, without errors or delays."""
+    is_healthy = not job.last_error and now - job.due_at <= OVERDUE_AFTER
+    return is_healthy and job.key.step is Step.DELIVER and job.key.part in _in_transit(order)
+
+
+def _in_transit(order: OrderState) -> list[int]:
+    return [parcel["number"] for parcel in order.parcel_details if parcel["state"] == "handed_over"]
+
+
+def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
+    for job in jobs:
+        if job.state == "running":
+            attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
+            doing = f"trying to {_step(job)}{attempt}."
+            message = f"In progress: a worker is {doing}"
+            return BlockingReason("moves", message, _last_error(job), worker=worker, for_staff=f"In progress: {doing}")
+    return None
+
+
+def _blocked_by_breaker(
+    jobs: Sequence[JobRow], breakers: Mapping[str, "BreakerView"], now: datetime
+) -> BlockingReason | None:
+    """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
+    for job in jobs:
+        service = dependency_of(job) if job.due_at <= now else ""
+        breaker = breakers.get(job.parked_on or service)
+        if breaker is not None and breaker.state is not State.CLOSED:
+            service = describe_service(breaker.dependency)
+            message = (
+                f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
+                f"({counted(breaker.waiting, 'job')} waiting)."
+            )
+            return BlockingReason("waits", message, breaker.why)
+    return None
+
+
+def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
+    due = [job for job in jobs if job.due_at <= now]
+    if not due:
+        return None
+    job = min(due, key=lambda job: job.due_at)
+    waited = now - job.due_at
+    step, attempts = _step(job), _attempts_suffix(job)
+    if waited > OVERDUE_AFTER:
+        start = f"Waiting for {format_duration(waited.total_seconds())} to {step}:"
+        message = f"{start} no worker has claimed the job.{attempts}"
+        return BlockingReason("waits", message, _last_error(job), for_staff=f"{start} processing is delayed.{attempts}")
+    message = f"Queued: the next free worker will {step}.{attempts}"
+    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {step}.{attempts}")
+
+
+def _waiting(
+    order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None
+) -> BlockingReason:
+    picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
+    if order.outcome is None and picking:
+        to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
+        action = "the warehouse to ship" if to_ship else "the customer to collect"
+        numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
+        rest = f" {backorder.message}" if backorder else ""
+        return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.{rest}")
+    if order.outcome is not None:  # a closed order does not wait for the checks of its cancelled labels
+        jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
+    scheduled = sorted(
+        (job for job in jobs if job.due_at > now and not _is_routine_tracking(order, job, now)),
+        key=lambda job: (job.key.step is Step.EXPIRE, job.due_at),
+    )
+    awaits_only_stock = backorder and all(job.key.step in {Step.ALLOCATE, Step.EXPIRE} for job in scheduled)
+    if order.outcome is None and (order.stage == "backordered" or awaits_only_stock):
+        return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
+    if (
+        order.outcome is None
+        and any(_is_routine_tracking(order, job, now) for job in jobs)
+        and all(job.key.step is Step.EXPIRE for job in scheduled)
+    ):
+        return BlockingReason("moves", f"In transit: parcel {', '.join(map(str, _in_transit(order)))}.")
+    if scheduled:
+        job = scheduled[0]
+        return BlockingReason(
+            "waits", f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for", _last_error(job), job.due_at
+        )
+    if order.outcome is not None:
+        return _closed(order.outcome, order.parcel_details)
+    return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
+
+
+def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
+    """Describe a closed order. It has goods in transit if an operator accepted cancelled goods after it closed."""
+    if any(parcel["state"] == "handed_over" for parcel in parcels):
+        message = f"The goods are in transit. Orderwright corrects the outcome ({spaced(outcome)}) on delivery."
+        return BlockingReason("waits", message)
+    return BlockingReason("ended", f"Finished ({describe_outcome(outcome, parcels)}): no further steps.")
+
+
+def _step(job: JobRow) -> str:
+    return describe_step(job.key.step, job.dependency)
+
+
+def _attempts_suffix(job: JobRow) -> str:
+    return f" Attempted {_times(job.attempts)}." if job.attempts else ""
+
+
+def _last_error(job: JobRow) -> str:
+    return job.last_error or ""
+
+
+def _times(count: int) -> str:
+    return "once" if count == 1 else f"{count} times"

@@ -1,0 +1,350 @@
+"""Commands that refund a customer, collect a payment or record a payment update from the payment gateway."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from orderwright.application.commands.command import (
+    CommandContext,
+    OrderCommand,
+    Transition,
+    as_units,
+    require_bundles,
+    with_skus,
+)
+from orderwright.application.commands.result import Effect, Status
+from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
+from orderwright.application.payments.payment_tokens import stored_token
+from orderwright.application.submission import parse_note, parse_token
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.payment import RefundReason
+from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process.core.context import Changes, on_order, on_payment
+from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds, unpaid_parcels
+from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
+from orderwright.domain.process.payments.sync import is_explained
+from orderwright.domain.process.shipping.surplus import cancelled_surplus
+from orderwright.domain.process.shipping.surplus_acceptance import accept_cancelled
+from orderwright.domain.values import Money, by_line
+
+_UNKNOWN_CODE = "bounced"
+
+
+class Collection(StrEnum):
+    """How to resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount."""
+
+    AGAIN = "again"
+    ELSEWHERE = "elsewhere"
+    WRITTEN_OFF = "written_off"
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefundOrder(OrderCommand):
+    """Refund `lines`, `shipping`, or an `amount` in minor units. Omit all three to refund the remaining paid amount.
+
+    Orderwright cannot refund money that was paid by gift card or through a marketplace. It adds that part to the
+    needs-attention list for an operator to refund. An explicit `amount` is always refunded through the payment gateway.
+
+    Args:
+        order_id: The shop's order ID.
+        lines: Quantities to refund by line number (from 1), such as `{2: 1}`.
+        shipping: Refund the shipping cost, alone or with `lines`.
+        amount: An amount in minor units, instead of `lines` and `shipping`.
+        reason: The reason for the refund.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "refund"
+    records = (payments.RefundPromised, OutsideRefundApproved)
+    explanations = ("reason", "note")
+
+    lines: Lines | None = None
+    shipping: bool = False
+    amount: int | None = None
+    reason: RefundReason = RefundReason.GOODWILL
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if self.amount is not None:
+            positive(self.amount, "amount")
+        return {
+            "lines": checked_lines(self.lines),
+            "reason": one_of(RefundReason, self.reason),
+            "note": parse_note(self.note),
+        }
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        require_bundles(view, self.lines, refunds.refundable_units(view), "paid and left to refund")
+        digest = self._digest(context)
+        return refunds.approve_refund(
+            view,
+            request_digest=digest,
+            already_paid=lost_refunds.paid_before_restore(view, digest),
+            lines=list(by_line(as_units(view, self.lines)).items()),
+            amount=self.amount,
+            shipping=self.shipping,
+            reason=self.reason,
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            now=context.now,
+        )
+
+    def status(self, change: Transition) -> Status:
+        return Status.APPLIED if change.events else Status.DUPLICATE
+
+    def effect(self, change: Transition) -> Effect:
+        gateway, outside = change.find(payments.RefundPromised), change.find(OutsideRefundApproved)
+        return Effect(
+            units=with_skus(change.before, by_line((gateway or outside)[0].units)),
+            refunded=_total([share.amount for refund in gateway for share in refund.shares]),
+            owed=outside[0].amount if outside else None,
+            refund_number=gateway[0].number if gateway else None,
+        )
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        gateway, outside = earlier.find(payments.RefundPromised), earlier.find(OutsideRefundApproved)
+        refund = (gateway or outside)[0]
+        if by_line(refund.units) != by_line(as_units(earlier.before, self.lines)) or bool(refund.shipping) != bool(
+            self.shipping
+        ):
+            return False
+        if self.lines or self.shipping:
+            return self.amount is None
+        already_paid = lost_refunds.paid_before_restore(earlier.before, self._digest(context))
+        requested = self.amount - already_paid if self.amount else refund_limit(earlier.before)
+        return requested == sum(share.amount.amount for part in gateway for share in part.shares)
+
+    def _digest(self, context: CommandContext) -> str:
+        lines = sorted(dict(self.lines or ()).items())
+        return lost_refunds.digest_of(context.request_id, lines, bool(self.shipping), self.amount)
+
+
+@dataclass(frozen=True, kw_only=True)
+class WithdrawRefund(OrderCommand):
+    """Cancel the part of an approved refund that the payment gateway has not paid yet.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The refund's number within the order.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "withdraw"
+    records = (payments.RefundSettled,)
+
+    number: int
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"number": positive(self.number, "number"), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        changes = on_payment(
+            view,
+            payments.SettleRefund(number=self.number, how="withdrawn", by=context.actor, note=note, at=context.now),
+        )
+        if not changes and all(
+            share.state != "withdrawn" for share in view.payment.refunds[self.number].shares.values()
+        ):
+            raise CommandRefused(f"refund {self.number} was already paid, so it cannot be withdrawn", field="number")
+        return changes
+
+    def effect(self, change: Transition) -> Effect:
+        amounts = [event.amount for event in change.find(payments.RefundSettled)]
+        return Effect(withdrawn=_total(amounts), refund_number=self.number)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return all(event.number == self.number for event in earlier.find(payments.RefundSettled))
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordRefundBounced(OrderCommand):
+    """Record that a refund failed after the gateway confirmed it.
+
+    Args:
+        order_id: The shop's order ID.
+        reference: The gateway's ID of the refund.
+        code: The gateway's failure code.
+    """
+
+    operation = "bounced"
+    records = (payments.RefundBounced,)
+
+    reference: str
+    code: str = _UNKNOWN_CODE
+
+    def validate(self) -> dict[str, object]:
+        return {"reference": self.reference.strip(), "code": parse_note(self.code, "code")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        changes = on_payment(view, payments.RecordBounced(reference=self.reference, code=self.code, at=context.now))
+        for number, refund in () if changes else view.payment.refunds.items():
+            for share in (share for share in refund.shares.values() if share.reference == self.reference):
+                if share.state == "pending":
+                    raise CommandRefused(
+                        f"refund {number} is pending at the payment provider; read its result with "
+                        "`orderwright payments sync`"
+                    )
+                earlier = [event.code for event in context.recorded(payments.RefundBounced) if event.number == number]
+                if self.code not in {_UNKNOWN_CODE, share.code, *earlier}:
+                    raise CommandRefused(
+                        f"refund {number} is already recorded as failed with another code", field="code"
+                    )
+        return changes
+
+    def effect(self, change: Transition) -> Effect:
+        events = change.find(payments.RefundBounced)
+        return Effect(owed=_total([event.amount for event in events]), refund_number=events[0].number)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        event = earlier.find(payments.RefundBounced)[0]
+        share = earlier.before.payment.refunds[event.number].shares[event.fulfillment_id]
+        return share.reference == self.reference and self.code in {_UNKNOWN_CODE, event.code}
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChangePaymentToken(OrderCommand):
+    """Use another payment method, and charge it at once for any parcels that shipped unpaid.
+
+    Args:
+        order_id: The shop's order ID.
+        token: The gateway's token for the new payment method.
+    """
+
+    operation = "payment-token"
+    records = (orders.PaymentTokenChanged,)
+
+    token: str = field(repr=False)
+
+    def validate(self) -> dict[str, object]:
+        return {"token": parse_token(self.token)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
+        token = stored_token(self.token, view, context)
+        changes = on_order(
+            view, orders.ChangePaymentToken(token=token, by=context.actor, at=context.now, unpaid=unpaid)
+        )
+        view = Transition.of(view, changes).after
+        if changes and unpaid and view.payment.open is None:
+            changes += unpaid_parcels.reauthorize(view, by=context.actor, note="", now=context.now)
+        return changes
+
+    def effect(self, change: Transition) -> Effect:
+        return Effect() if change.before.payment.open else _charge_again(change.before)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        return earlier.after.order.payment_token == stored_token(self.token, earlier.after, context)
+
+
+@dataclass(frozen=True, kw_only=True)
+class CollectPayment(OrderCommand):
+    """Resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount.
+
+    If no payment has failed, this applies to the goods that shipped after their cancellation.
+
+    Args:
+        order_id: The shop's order ID.
+        how: How to resolve the unpaid amount.
+        note: An explanation, stored in the order's history.
+    """
+
+    operation = "collect"
+    records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased, orders.AssignmentExtended)
+
+    how: Collection = Collection.AGAIN
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"how": one_of(Collection, self.how, "how"), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
+        if cancelled_surplus(view) and not unpaid_parcels.unpaid_parcel_numbers(view):
+            settlement = None if self.how is Collection.AGAIN else how
+            return accept_cancelled(view, settlement, context, by=context.actor, note=note)
+        if self.how is Collection.AGAIN:
+            return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
+        settled = context.recorded(payments.ParcelSettled)
+        if settled and settled[-1].how != how and not unpaid_parcels.unpaid_parcel_numbers(view):
+            recorded = "paid elsewhere" if settled[-1].how == "elsewhere" else "written off"
+            raise CommandRefused(f"the amount is already recorded as {recorded}, which cannot be changed", field="how")
+        return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
+
+    def effect(self, change: Transition) -> Effect:
+        if not (accepted := change.find(orders.AssignmentExtended)):
+            view = change.before
+            return _charge_again(view) if self.how is Collection.AGAIN else Effect(settled=_unpaid_amount(view))
+        before, after = value_handed_over(change.before), value_handed_over(change.after)
+        repaid = non_gateway_refunds.repaid_unused(change.before) - non_gateway_refunds.repaid_unused(change.after)
+        amount = Money(amount=after.amount - before.amount + repaid, currency=after.currency)
+        units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
+        # The cancellation released the authorization, so the gateway may decline a new one.
+        return (
+            Effect(units=units, charged=amount) if self.how is Collection.AGAIN else Effect(units=units, settled=amount)
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        if settled := earlier.find(payments.ParcelSettled):
+            return settled[0].how == self.how.value
+        was_charged = earlier.find(orders.AssignmentExtended) or unpaid_parcels.unpaid_parcel_numbers(earlier.before)
+        return self.how is Collection.AGAIN or not was_charged
+
+
+@dataclass(frozen=True, kw_only=True)
+class SyncPayment(OrderCommand):
+    """Have a worker read the order's payments from the payment provider and record the differences.
+
+    Args:
+        order_id: The shop's order ID.
+    """
+
+    operation = "sync"
+    records = (payments.PaymentSyncRequested,)
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if not context.policy.sync_payments:
+            raise CommandRefused(
+                "payment synchronization is disabled; enable the `sync_payments` setting if your payment "
+                "service can report the state of a payment"
+            )
+        return on_payment(view, payments.RequestSync(reason="on request", at=context.now))
+
+
+@dataclass(frozen=True, kw_only=True)
+class SyncAfterWebhook(SyncPayment):
+    """Request the payment's status after a webhook, unless the webhook reports a change that is already known.
+
+    See `WebhookEvent` for the fields.
+    """
+
+    kind: str
+    payment: str = ""
+    captured: int | None = None
+    closed: bool = False
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.captured is not None and is_explained(view, self.payment, self.captured, closed=self.closed):
+            return ()
+        return on_payment(view, payments.RequestSync(reason=self.kind, at=context.now))
+
+
+def _charge_again(view: OrderView) -> Effect:
+    """Promise no capture for goods that left unplanned, because the payment method may allow no new authorization."""
+    if any(view.fulfillments[number].accepted for number in unpaid_parcels.unpaid_parcel_numbers(view)):
+        return Effect(charged=_unpaid_amount(view))
+    return Effect(captured=_unpaid_amount(view))
+
+
+def _unpaid_amount(view: OrderView) -> Money | None:
+    numbers = unpaid_parcels.unpaid_parcel_numbers(view)
+    return _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])
+
+
+def _total(amounts: Sequence[Money]) -> Money | None:
+    return sum(amounts[1:], amounts[0]) if amounts else None

@@ -1,0 +1,80 @@
+"""Calculate the charges and refunds that result when a parcel ships, goods are cancelled or an order hold ends."""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from orderwright.application.commands.command import Transition
+from orderwright.application.commands.result import Effect
+from orderwright.domain.fulfillment import HandedOver
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.payments.balance import balance, refunds_due
+from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
+from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund, to_release
+from orderwright.domain.process.scheduling import defers_capture
+from orderwright.domain.values import Money, Units
+
+
+def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
+    """Return how a parcel is paid, including the unplanned units that a worker will accept.
+
+    The last parcel also triggers the captures that were deferred.
+    """
+    view, shipped = change.before, value_handed_over(change.after, accepted).amount
+    if not accepted and not change.find(HandedOver):
+        return Effect()
+    paid = funding(view, shipped)
+    if defers_capture(change.after):
+        now, later = 0, paid.charged
+    else:
+        now, later = to_charge(view, shipped) if defers_capture(view) else paid.charged, 0
+    return Effect(
+        captured=_money(view, now),
+        deferred=_money(view, later),
+        prepaid=_money(view, paid.prepaid),
+        unpaid=_money(view, paid.unpaid),
+    )
+
+
+def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> Effect:
+    """Return what cancelling `units` adds to earlier cancellations. `is_final` means that nothing is left to ship."""
+    before = value_remaining(view)
+    value = before.amount - value_cancelled(view, units).amount
+    released, refunded = to_release(view, value), to_refund(view, value)
+    if view.order.cancelled or view.order.cancelling_units:
+        released -= to_release(view, before.amount)
+        refunded -= to_refund(view, before.amount)
+    refund = _money(view, refunded)
+    if is_final:
+        released += sum(item.amount.amount for item in view.payment.unused if item.amount.currency == before.currency)
+        refund = refund or next((due for due in refunds_due(view) if due.currency != before.currency), None)
+    condition = "" if is_final else "after the rest has shipped"
+    if view.payment.has_open_dispute():
+        condition = "if the dispute is won"
+    return Effect(
+        refunded=refund,
+        refund_condition=condition if refund else "",
+        released=_money(view, released),
+        reduced=_money(view, to_charge(view, before.amount) - to_charge(view, value) - released),
+        captured=_money(view, to_charge(view, value)) if is_final and defers_capture(view) else None,
+    )
+
+
+def of_release(change: Transition) -> Effect:
+    """Return how the remaining goods are paid, or nothing if neither the hold nor the order has a payment problem."""
+    view, value = change.before, value_remaining(change.before).amount
+    paid, disputed = funding(view, value), balance(view).disputed
+    released = {hold.reason for name, hold in view.order.holds.items() if name not in change.after.order.holds}
+    if not (paid.unpaid or disputed or released & {HoldReason.AWAITING_PAYMENT, HoldReason.PAYMENT_REVIEW}):
+        return Effect()
+    return Effect(
+        charged=_money(view, to_charge(view, value)),
+        prepaid=_money(view, paid.prepaid),
+        unpaid=_money(view, paid.unpaid),
+        disputed=_money(view, disputed),
+    )
+
+
+def _money(view: OrderView, amount: int) -> Money | None:
+    return Money(amount=amount, currency=require_placed(view).total.currency) if amount > 0 else None

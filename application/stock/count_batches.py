@@ -1,0 +1,109 @@
+"""Apply the counts of many SKUs: review them all first, then record them in batches."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.result import CommandResult
+from orderwright.application.commands.stock_changes import needs_orders
+from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
+from orderwright.application.commands.stock_handler import StockHandler
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.stock.count_stock import CountHistory, CountStock
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.context import StockBook
+from orderwright.domain.stock_count import is_large_loss
+
+
+@dataclass(slots=True)
+class CountedSku:
+    """The outcome for one SKU. `refusal` is set if it was skipped, and `losing_orders` lose allocated units."""
+
+    command: CountStock
+    recorded: int = 0
+    difference: int = 0
+    notice: str = ""
+    has_warning: bool = False
+    is_repeat: bool = False
+    affects_parcels: bool = False
+    refusal: CommandRefused | None = None
+    losing_orders: Sequence[str] = ()
+
+
+@dataclass(slots=True)
+class CountRun:
+    """The counts of one file. Those without a time count as made when the review starts."""
+
+    handler: CommandHandler
+    actor: str
+    key: str
+    skus: list[CountedSku] = field(default_factory=list)
+
+    def review(self, counts: Sequence[CountStock], on_progress: Callable[[int, int], None]) -> None:
+        """Compare the counts with the records, without changing anything."""
+        started = self.handler.now()
+        for batch in batches(counts, BATCH_SIZE):
+            for sku in self._review(batch):
+                sku.command = replace(sku.command, at=sku.command.at or started)
+                self.skus.append(sku)
+            on_progress(len(self.skus), len(counts))
+
+    def doubt(self) -> str:
+        """Return why the counts as a whole need confirmation. A failed export often lists every SKU with 0."""
+        recorded = sum(sku.recorded for sku in self.skus)
+        lost = -sum(sku.difference for sku in self.skus if sku.difference < 0)
+        if len(self.skus) > 1 and is_large_loss(lost, recorded):
+            return f"the counts write off {lost} of the {recorded} recorded units"
+        return ""
+
+    def record(self, on_progress: Callable[[int, int], None], *, dry_run: bool) -> None:
+        """Record the reviewed counts. A dry run only finds the orders that would lose units."""
+        execute = partial(self.handler.execute, actor=self.actor, key=self.key, dry_run=dry_run)
+        pending, done = [sku for sku in self.skus if not (sku.refusal or sku.is_repeat)], 0
+        for batch in batches(pending, BATCH_SIZE):
+            separate = [sku for sku in batch if sku.affects_parcels]
+            if not dry_run and (together := [sku.command for sku in batch if not sku.affects_parcels]):
+                try:
+                    execute(StockBatch(together))
+                except CommandRefused:  # something has changed since the review
+                    separate = list(batch)
+            for sku in separate:
+                _record_one(sku, execute)
+            on_progress(done := done + len(batch), len(pending))
+
+    def _review(self, counts: Sequence[CountStock]) -> Iterator[CountedSku]:
+        stock = self.handler.stock_handler(actor=self.actor, key=self.key, dry_run=True)
+        booked, (_, context) = stock.booked(counts), stock.context(counts)
+        history = CountHistory(counts, context)
+        for count, earlier in zip(counts, booked, strict=True):
+            if earlier and (conflict := count.conflict(earlier)):
+                yield CountedSku(count, refusal=CommandRefused(f"it {conflict}"))
+            elif earlier:
+                yield CountedSku(count, is_repeat=True)
+            else:
+                yield _assess(count, stock, history, context.stock)
+
+
+def _assess(count: CountStock, handler: StockHandler, history: CountHistory, book: StockBook) -> CountedSku:
+    sku = CountedSku(count)
+    try:
+        handler.require_tracked(count)
+        assessment = history.assess(count)
+        sku.recorded, sku.difference = assessment.comparison.recorded, assessment.comparison.difference
+        plan = assessment.confirmed_plan()
+    except CommandRefused as refusal:
+        return replace(sku, refusal=refusal.with_traceback(None))
+    sku.notice, sku.has_warning = plan.notice, assessment.has_warning
+    sku.affects_parcels, sku.is_repeat = needs_orders(plan, book), not plan.changes
+    return sku
+
+
+def _record_one(sku: CountedSku, execute: Callable[[CountStock], CommandResult]) -> None:
+    try:
+        result = execute(sku.command)
+    except CommandRefused as refusal:
+        sku.refusal = refusal.with_traceback(None)
+        return
+    sku.difference, sku.notice = sum(change.quantity for change in result.effect.stock), result.notice
+    sku.is_repeat, sku.losing_orders = not result.applied, result.effect.other_orders if sku.difference < 0 else ()

@@ -1,0 +1,206 @@
+"""The command that sets the stock on hand to the result of a physical count."""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import NamedTuple, Self
+
+from orderwright.application.commands.stock_command import StockContext, StockPlan, StockQuantityCommand
+from orderwright.application.commands.validation import not_negative
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import stock as stocks
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process.core.context import by_sku
+from orderwright.domain.stock_count import Comparison, compare
+from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
+from orderwright.domain.transfers import count_notice
+
+MAX_AGE = timedelta(days=31)
+MAX_CLOCK_SKEW = timedelta(minutes=1)
+REASON = "count"
+
+
+@dataclass(frozen=True, kw_only=True)
+class CountStock(StockQuantityCommand):
+    """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
+
+    If too few units remain for all orders, the orders that have progressed least lose their allocated stock first.
+
+    Args:
+        warehouse: The warehouse ID.
+        sku: The product's SKU.
+        quantity: The number of units counted.
+        at: When they were counted, with a time zone and at most 31 days ago. The default is now.
+        packed_included: Whether the count includes the units in packed parcels. Required if a parcel with this SKU was
+            recorded as packed. If false, the units of those parcels are added to the count.
+        confirm: Apply the count even if the change is unusually large, or if a later adjustment may already cover it.
+    """
+
+    operation = "count"
+    records = stocks.StockCounted
+
+    at: datetime | None = None
+    packed_included: bool | None = None
+    confirm: bool = False
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        not_negative(self.quantity, "quantity")
+        if self.at and self.at.utcoffset() is None:
+            raise CommandRefused(f"{self.at} needs a time zone, such as +00:00 for UTC", field="at")
+
+    @classmethod
+    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+        history = CountHistory(commands, context)
+        return [history.assess(command).confirmed_plan() for command in commands]
+
+    def conflict(self, earlier: stocks.StockCounted) -> str:
+        if self.repeats(earlier, self.at or earlier.counted_at):
+            return ""
+        return (
+            f"was counted with {earlier.quantity} units at {format_time(earlier.counted_at)} under this key; use a new "
+            "key for another count"
+        )
+
+    def repeats(self, earlier: stocks.StockCounted, at: datetime) -> bool:
+        return (earlier.quantity, earlier.counted_at, earlier.packed_included) == (
+            self.quantity,
+            at,
+            self.packed_included,
+        )
+
+
+class Assessment(NamedTuple):
+    """What a count would change."""
+
+    command: CountStock
+    comparison: Comparison
+    plan: StockPlan
+    has_warning: bool = False
+
+    def confirmed_plan(self) -> StockPlan:
+        if (doubt := self.comparison.doubt()) and not self.command.confirm:
+            raise CommandRefused(f"{doubt}; check the count, then confirm it", field="confirm")
+        return self.plan
+
+
+class CountHistory:
+    """What happened to the counted SKUs since they were counted, and to the parcels that contained them."""
+
+    def __init__(self, counts: Sequence[CountStock], context: StockContext) -> None:
+        self._context, self._bundles = context, context.new_bundles(counts)
+        store, oldest = context.store, context.now - MAX_AGE
+        times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
+        self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
+        released = {
+            count.stream(): (count.at or context.now) - MAX_AGE
+            for count in counts
+            if not count.packed_included
+            and context.stock.version(count.stream())
+            and (count.at or context.now) >= oldest
+        }
+        self._released = store.stock.released_parcels(released) if released else {}
+        streams = {
+            _parcel_stream(name): 0 for count in counts if not count.packed_included for name in self._parcels(count)
+        }
+        self._parcel_events = _by_stream(store.read(streams) if streams else ())
+
+    def assess(self, count: CountStock) -> Assessment:
+        """Compare a count with the records. Raises `CommandRefused` if it cannot be applied even when confirmed."""
+        count.refuse_bundle(self._bundles)
+        context, stream, at = self._context, count.stream(), self._time(count)
+        stock, recent = context.stock[stream], self._events(count)
+        packed = 0 if count.packed_included else self._packed_units(count, at)
+        comparison = compare(count.quantity + packed, at, stock.on_hand, [(r.event, r.recorded_at) for r in recent])
+        latest = [row.event for row in recent if isinstance(row.event, stocks.StockCounted)][-1:]
+        if latest and count.repeats(latest[0], at) and not comparison.difference:
+            return Assessment(count, comparison, StockPlan(notice="this count is already recorded"))
+        counted = stocks.StockCounted(
+            quantity=count.quantity,
+            packed_included=count.packed_included,
+            packed=packed,
+            difference=comparison.difference,
+            counted_at=at,
+            by=context.actor,
+            at=context.now,
+        )
+        adjust = stocks.Adjust(quantity=comparison.difference, reason=REASON, by=context.actor, at=context.now)
+        warnings = _warnings(comparison, stock, is_new=not context.stock.version(stream))
+        changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
+        if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
+            request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
+            changes.insert(0, stocks.Record(event=request))  # a repeated command is compared with its last event
+            warnings.append(count_notice(count.sku, count.warehouse))
+        plan = StockPlan(
+            changes=[(stream, change) for change in changes],
+            notice="; ".join([_explain(comparison, packed, stock), *warnings]),
+            based_on={stream: context.stock.version(stream)},
+            counted_parcels={
+                name for name in stock.allocations if count.packed_included or self._parcel(name, context.now).packed
+            },
+        )
+        return Assessment(count, comparison, plan, bool(warnings))
+
+    def _time(self, count: CountStock) -> datetime:
+        now = self._context.now
+        if count.at and not now - MAX_AGE <= count.at <= now + MAX_CLOCK_SKEW:
+            problem = "in the future" if count.at > now else f"more than {MAX_AGE.days} days ago"
+            raise CommandRefused(f"{format_time(count.at)} is {problem}", field="at")
+        return min(count.at or now, now)
+
+    def _events(self, count: CountStock) -> list[RecordedEvent]:
+        """Return the recent events that the stock levels include."""
+        version = self._context.stock.version(count.stream())
+        return [row for row in self._recent.get(count.stream(), ()) if row.version <= version]
+
+    def _parcels(self, count: CountStock) -> set[str]:
+        """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
+        shipped = {
+            row.event.fulfillment_id for row in self._events(count) if isinstance(row.event, stocks.StockShipped)
+        }
+        return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
+
+    def _parcel(self, name: str, at: datetime) -> fulfillments.Fulfillment:
+        rows = self._parcel_events.get(_parcel_stream(name), ())
+        return fulfillments.DECIDER.fold(row.event for row in rows if row.recorded_at <= at or row.version == 1)
+
+    def _packed_units(self, count: CountStock, at: datetime) -> int:
+        parcels = [self._parcel(name, at) for name in self._parcels(count)]
+        units = sum(by_sku(parcel.packed).get(encode_id(count.sku), 0) for parcel in parcels if not parcel.has_left())
+        if units and count.packed_included is None:
+            raise CommandRefused(
+                f"{units} x {count.sku} were in packed parcels; say whether the count includes them",
+                field="packed_included",
+            )
+        return units
+
+
+def _explain(comparison: Comparison, packed: int, stock: stocks.Stock) -> str:
+    parts = [f"{packed} more in packed parcels"] if packed else []
+    if since := [f"{units:+} {kind}" for kind, units in comparison.since.items() if units]:
+        parts.append(f"since the count: {', '.join(since)}")
+    change = f"changes from {stock.on_hand} to" if comparison.difference else "stays at"
+    return f"the stock on hand {change} {comparison.on_hand()}" + (f" ({'; '.join(parts)})" if parts else "")
+
+
+def _warnings(comparison: Comparison, stock: stocks.Stock, *, is_new: bool) -> list[str]:
+    warnings = [comparison.doubt(), "the SKU is new at this warehouse" if is_new else ""]
+    if comparison.difference > 0 and stock.incoming:
+        names = ", ".join(sorted(stock.incoming)[:3])
+        warnings.append(f"if the count includes units of delivery {names}, receiving them would add them again")
+    return list(filter(None, warnings))
+
+
+def _parcel_stream(fulfillment_id: str) -> str:
+    return fulfillment_stream(*split_fulfillment_id(fulfillment_id))
+
+
+def _by_stream(rows: Sequence[RecordedEvent]) -> Mapping[str, Sequence[RecordedEvent]]:
+    grouped = defaultdict(list)
+    for row in rows:
+        grouped[row.stream].append(row)
+    return grouped

@@ -1,0 +1,262 @@
+"""Explain to an operator why an order is on hold and what to do next.
+
+The explanations never quote staff notes, because a note may contain personal data.
+"""
+
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import Hold, HoldReason
+from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
+from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.shop_connection import STATUS_HOLD
+from orderwright.domain.process.payments import fraud_alerts
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
+from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund
+from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
+from orderwright.domain.values import Money
+
+
+def hold_label(hold: Hold) -> str:
+    """Return the hold's reason in words, after its name if it has one."""
+    reason = hold.reason.replace("_", " ").lower()
+    return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
+
+
+def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
+    """Return what the order's state shows about the cause of an active hold, or an empty string."""
+    payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
+    if hold.is_named and hold.reason is HoldReason.SHOP_CHANGE and (read := view.process.shop.last_read):
+        causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
+        return f"the order is {read.reason}" if name == STATUS_HOLD and read.reason else causes.get(name, "")
+    if hold.rule_reason or name != hold.reason:
+        return hold.rule_reason or fraud_alerts.hold_cause(view, name)
+    reason = hold.reason
+    if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
+        code = payment.decline_codes[payment.authorizations]
+        if code == "payment_of_another_order":
+            return "its payment belongs to another order"
+        if code in UNVERIFIED:
+            return f"the customer may have paid, but the payment cannot be verified ({code})"
+        return f"the payment was declined ({code})"
+    if reason is HoldReason.PAYMENT_REVIEW and view.returns.link:
+        return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
+    if reason is HoldReason.PAYMENT_REVIEW:
+        refunded = payment.refunded_externally(total.currency)
+        cause = f"{format_money(total)} ordered, {_format(view, balance(view).received)} paid"
+        return cause + (f", {_format(view, refunded)} refunded at the provider" if refunded else "")
+    if reason is HoldReason.NO_WAREHOUSE:
+        return _lack_of_warehouse(view)
+    if reason is HoldReason.RECOVERY:
+        return "; ".join(view.process.recovery.doubts)
+    if reason is HoldReason.INCORRECT_ADDRESS:
+        return "; ".join(
+            f"the carrier refused the label of parcel {number} ({parcel.label_error})"
+            for number, parcel in view.fulfillments.items()
+            if parcel.label_error
+            and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
+            and not (parcel.stood_down or parcel.handed_over)
+        )
+    return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
+
+
+def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - one case per reason
+    """Return the next step for an active hold."""
+    holds, value = view.order.holds, value_remaining(view).amount
+    reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
+    is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
+    release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
+    override = replace(release, when=Condition.SHIP_REGARDLESS)
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+    if reason is not HoldReason.RECOVERY and (shipped := unrecorded_parcels(view)):
+        return _lost_shipment_advice(view, shipped[0], release)
+    if name == STATUS_HOLD and view.process.shop.last_read:
+        return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
+    if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
+        return "Decide the review at the payment provider. Release the hold only to ship without an approval.", (
+            override,
+        )
+    if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
+        action = "Check the invoice and the API key's permissions at the payment provider, then release the order."
+        return action, (release,)
+    if reason is HoldReason.AWAITING_PAYMENT:
+        change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
+        actions = (change, cancel, release) if view.payment.declined else (release, change, cancel)
+        return "Get a working payment method from the customer, or cancel the order.", actions
+    if reason is HoldReason.INCORRECT_ADDRESS:
+        correct = Action(ActionName.CHANGE_ADDRESS, view.order_id)
+        return "Correct the address, or cancel the order.", (correct, cancel, override)
+    if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
+        action = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
+        return action, (release, cancel)
+    if reason is HoldReason.RECOVERY:
+        return _recovery_advice(view, release)
+    if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
+        return _label_advice(view, release)
+    if unpaid := funding(view, value).unpaid:
+        action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
+        return action, (cancel, override)
+    if not view.has_unshipped_goods() and reason is not HoldReason.PAYMENT_REVIEW:
+        return "Nothing is left to ship or cancel. Review the order, then release it.", (release,)
+    action = "Review the order, then release or cancel it."
+    if reason is HoldReason.PAYMENT_REVIEW:
+        due = to_charge(view, value)
+        action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
+    return action, (release, cancel)
+
+
+def is_unverified(view: OrderView) -> bool:
+    """Return whether the last authorization found a completed checkout whose payment cannot be verified."""
+    payment = view.payment
+    return payment.declined is not None and payment.decline_codes.get(payment.authorizations) in UNVERIFIED
+
+
+def _lack_of_warehouse(view: OrderView) -> str:
+    causes = [
+        f"{warehouse} lacks {decode_id(sku)}" if sku else f"{warehouse} refused the parcel"
+        for warehouse, sku in dict.fromkeys(view.order.excluded)
+    ]
+    if not causes:
+        return "the order has a SKU that is in the `skus` of no warehouse that may ship it"
+    return f"{', '.join(causes)}, and no other warehouse has the goods"
+
+
+def _label_advice(view: OrderView, release: Action) -> Advice:
+    parcels = {n: parcel for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)}
+    if any(parcel.voided for parcel in parcels.values()):
+        action = "Release the order to buy a new label, or report the parcel as shipped with another one."
+        return action, (release, *_reports_if_left(view, [n for n, parcel in parcels.items() if parcel.voided]))
+    details = [
+        Action(ActionName.SET_PARCEL_DETAILS, view.order_id, parcel=number)
+        for number, parcel in parcels.items()
+        if parcel.label_error
+    ]
+    return "Enter the parcel's details or service, or fix the settings and release the order.", (release, *details)
+
+
+def _reports_if_left(view: OrderView, parcels: Iterable[int]) -> list[Action]:
+    return [_report(view, number, when=Condition.PARCEL_LEFT) for number in parcels]
+
+
+def _report(view: OrderView, number: int, when: Condition | None = None) -> Action:
+    parcel = view.fulfillments[number]
+    lacks_label = parcel.needs_label() and not parcel.tracking
+    return Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, needs_tracking=lacks_label, when=when)
+
+
+def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advice:
+    """Return the advice for any other hold of an order whose shipped parcel is not recorded yet."""
+    warning = f"Parcel {number} has shipped after the backup, so cancelling the whole order would refund it."
+    if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined:
+        action = "Get a working payment method for the other goods, or cancel only those and release this hold."
+        return f"{warning} {action}", (Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id),)
+    return f"{warning} Cancel only the goods that must not ship, then release this hold.", (release,)
+
+
+def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR0911 - one case per state
+    repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
+    if paid_edit := _lost_paid_edit(view):
+        return _lost_edit_advice(view, paid_edit, release)
+    numbers = unrecorded_parcels(view)
+    if numbers and have_all_goods_left(view):
+        action = (
+            f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
+            "backup, then release the order. All its goods were captured, so that records them as shipped."
+        )
+        return action, (release, repeat_edit)
+    due = to_charge(view, value_remaining(view).amount)
+    charge = _format(view, due) if due else "nothing more"
+    if not view.has_unshipped_goods():
+        return f"Nothing is left to ship or cancel, so release the order. That charges {charge}.", (release,)
+    effect = f"Releasing it ships the remaining goods and charges {charge}."
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
+    unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
+    if any(view.fulfillments[number].open for number in unshipped):
+        action = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
+        return action, (Action(ActionName.SHOW_ORDER, view.order_id),)
+    if numbers:
+        return _report_advice(view, numbers, unshipped, release)
+    # A report comes before a cancellation, which would refund the goods that have left.
+    reports = _reports_if_left(view, unshipped)
+    if_left = "If goods have left, report them as shipped."
+    if view.order.to_plan():
+        if_left += " If no parcel has them, first repeat their stock deliveries and run `orderwright recover` again."
+    if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
+        action = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
+        return action, (*reports, cancel, release)
+    action = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
+    return action, (release, repeat_edit, *reports, cancel)
+
+
+def _report_advice(view: OrderView, lost: list[int], unshipped: list[int], release: Action) -> Advice:
+    action = (
+        f"The providers show a shipment as parcel {' and '.join(map(str, lost))}, but not its contents, and the numbers "
+        "may differ now. Repeat any lost edit or cancellation. Then report each shipment separately, with its units and "
+        "tracking number, on the parcel that has those units now. If a warehouse is still picking one, wait until it leaves."
+    )
+    repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
+    withdrawn = [number for number, parcel in view.fulfillments.items() if number in lost and parcel.stood_down]
+    actions = (*_reports_if_left(view, unshipped + withdrawn), repeat_edit)
+    if not view.order.to_plan():
+        return action, actions
+    action += (
+        " If any of those units is in no parcel, first repeat its stock delivery and release the order. It then plans its "
+        "parcels and is held again for your report."
+    )
+    return action, (*actions, release)
+
+
+def _lost_paid_edit(view: OrderView) -> int:
+    """Return the number of a lost edit whose payment the shop has kept and no later edit has used, or 0."""
+    for edit in reversed(view.order.edits):
+        if edit.status == "applied":
+            break
+        number = edit.request.number
+        is_lost = edit.refusal is not None and edit.refusal.reason == "lost"
+        if is_lost and _kept_for_edit(view, number):
+            return number
+    return 0
+
+
+def _kept_for_edit(view: OrderView, number: int) -> int:
+    surcharge = view.payment.surcharges.get(number)
+    if surcharge is None or surcharge.status != "captured":
+        return 0
+    return surcharge.amount.amount - view.payment.refunded_on(surcharge.reference)
+
+
+def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
+    paid, value = _format(view, _kept_for_edit(view, number)), value_remaining(view).amount
+    refund = to_refund(view, value)
+    goods = "ships the old goods"
+    if unrecorded_parcels(view):
+        goods = "records the old goods as shipped" if have_all_goods_left(view) else "asks which old goods have left"
+    money = f"refunds {_format(view, refund)}" if refund else f"charges {_format(view, to_charge(view, value))}"
+    action = (
+        f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "
+        f"any other lost change. Then release the order. A release without the edit {goods} and {money}."
+    )
+    repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
+    return action, (repeat, release) if unrecorded_parcels(view) else (repeat, cancel, release)
+
+
+def _label_problems(view: OrderView) -> Iterator[str]:
+    for number, parcel in view.fulfillments.items():
+        if parcel.stood_down or parcel.handed_over:
+            continue
+        if parcel.voided:
+            yield f"the label of parcel {number} was voided at the provider"
+        elif parcel.label_error.startswith(MISSING_DATA):
+            yield f"parcel {number} needs {parcel.label_error.removeprefix(MISSING_DATA)}"
+        elif parcel.label_error.startswith(LABEL_UNAVAILABLE):
+            yield f"parcel {number} got no label ({parcel.label_error.removeprefix(LABEL_UNAVAILABLE)})"
+
+
+def _format(view: OrderView, amount: int) -> str:
+    return format_money(Money(amount=amount, currency=value_ordered(view).currency))

@@ -1,0 +1,1 @@
+"""What every subject of order processing shares: the order view, events, jobs, settings and the step context."""

@@ -1,0 +1,299 @@
+"""Events that record the progress of order processing, for example that a step failed or was retried.
+
+Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
+CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
+"""
+
+from datetime import date, datetime
+from enum import StrEnum
+from typing import Literal
+
+from orderwright.domain.custom_steps.events import CustomStepEvent
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.event_summary_formatting import format_count
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.shop_connection import ShopEvent
+from orderwright.domain.values import Money, Units
+
+Debt = Literal["outside", "overpayment", "external_refund"]
+"""Why the shop owes money: an outside payment must be returned, the customer overpaid, or an external refund failed."""
+
+
+class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
+    """A step with no event of its own, such as sending an email, finished. `detail` holds its result."""
+
+    step: Step
+    part: int
+    ordinal: int
+    detail: str
+    at: datetime
+
+    def unsent_reason(self) -> str:
+        """Return the error code if this is an email that was not sent, else ""."""
+        if self.step is not Step.NOTIFY or not self.detail.startswith("refused ("):
+            return ""
+        return self.detail.removeprefix("refused (").removesuffix(")")
+
+    def email_rejection(self) -> str:
+        """Return the error code if this is a rejected email, else "". An order without an email address gives ""."""
+        code = self.unsent_reason()
+        return "" if code == "no_address" else code
+
+    def summary(self) -> str:
+        if code := self.unsent_reason():
+            return f"customer email not sent ({code})"
+        if self.step is Step.DELIVER:
+            return f"the carrier has not scanned the label of parcel {self.part}"
+        return "customer email processed" if self.step is Step.NOTIFY else f"{_format_job(self)} done"
+
+
+class StepFailed(TimelineEvent, frozen=True, kw_only=True):
+    """A step failed permanently, and the worker created a dead letter.
+
+    The job stays in the job queue, and an operator can retry it. `unknown` is true if the step's call to an external
+    service may have taken effect. Older events lack this field, and it defaults to false.
+    """
+
+    step: Step
+    part: int
+    ordinal: int
+    attempts: int
+    reason: str
+    at: datetime
+    unknown: bool = False
+
+    def summary(self) -> str:
+        return f"{_format_job(self)} failed after {format_count(self.attempts, 'attempt')}"
+
+
+class StepRetried(TimelineEvent, frozen=True, kw_only=True):
+    """An operator retried a dead-lettered step."""
+
+    SCHEMA = 2
+
+    step: Step
+    part: int
+    ordinal: int
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{_format_job(self)} retried manually"
+
+
+class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
+    """An operator discarded a dead-lettered step.
+
+    The order stays blocked until an operator cancels the order, resolves the step manually or restores the step.
+    """
+
+    SCHEMA = 2
+
+    step: Step
+    part: int
+    ordinal: int
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{_format_job(self)} discarded manually"
+
+
+class StepRestored(TimelineEvent, frozen=True, kw_only=True):
+    """An operator returned a discarded step to the dead-letter queue."""
+
+    SCHEMA = 2
+
+    step: Step
+    part: int
+    ordinal: int
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{_format_job(self)} restored manually"
+
+
+class ServiceMessageReceived(TimelineEvent, frozen=True, kw_only=True):
+    """A service or a custom step answered this job's call with free text, such as an error message.
+
+    The text may contain personal data, so other events and the job's error have `[encrypted note]` in its place.
+    """
+
+    step: Step
+    part: int
+    ordinal: int
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"message in the response to {_format_job(self)}"
+
+
+class DelayEmailPrepared(TimelineEvent, frozen=True, kw_only=True):
+    """The worker is about to send the delay email. Every attempt states these backordered `units` and this date."""
+
+    units: tuple[Units, ...]
+    expected_on: date | None
+    at: datetime
+
+    def summary(self) -> str:
+        return f"delay email prepared, {f'stock expected on {self.expected_on}' if self.expected_on else 'no date'}"
+
+
+class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
+    """An operator removed an item from the needs-attention list without resolving it."""
+
+    item: str
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{self.item} dismissed from the needs-attention list"
+
+
+class CommentAdded(TimelineEvent, frozen=True, kw_only=True):
+    """A staff member commented on the order. The comment is for other staff and does not affect processing."""
+
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return "comment added"
+
+
+class ShopChange(StrEnum):
+    """What happened to an order in the shop after it was imported."""
+
+    CANCELLED = "cancelled"
+    REFUNDED = "refunded"
+    PARTIALLY_REFUNDED = "partially_refunded"
+    FULFILLED = "fulfilled"
+    PARTIALLY_FULFILLED = "partially_fulfilled"
+    UNPAID = "unpaid"
+    EDITED = "edited"
+
+    @property
+    def label(self) -> str:
+        """The words that complete "the order was"."""
+        return "marked as unpaid" if self is ShopChange.UNPAID else self.replace("_", " ")
+
+    @property
+    def suggests_refund(self) -> bool:
+        """Whether the shop may have paid money back to the customer."""
+        return self in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.PARTIALLY_REFUNDED}
+
+
+class ShopChangeDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The order changed in the shop after its import. `revision` is a hash that distinguishes one edit from another.
+
+    `needs_review` says whether the change appears in the needs-attention list. It is false if the shop issued a refund
+    after all goods had shipped.
+    """
+
+    change: ShopChange
+    revision: str
+    by: str
+    at: datetime
+    needs_review: bool = True
+
+    def summary(self) -> str:
+        return f"{self.change.label} in the shop"
+
+
+class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
+    """A refund exceeded what the payment gateway collected, so an operator must refund `amount` another way.
+
+    This happens if the customer paid by gift card or through a marketplace, for example. `units` and `shipping` are
+    what the whole refund covers. `refund` is the number of the accompanying gateway refund, or 0 if there is none.
+    """
+
+    amount: Money
+    refund: int
+    units: tuple[Units, ...]
+    shipping: int
+    reason: str
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} to be refunded outside the gateway, reason {self.reason}"
+
+
+class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
+    """An operator recorded that the shop repaid the customer outside Orderwright.
+
+    `debt` says why the shop owed the money:
+
+    - `outside`: a refund was due for a payment made outside the gateway, such as by gift card.
+    - `overpayment`: the customer paid more than the goods cost.
+    - `external_refund`: a refund that was issued directly at the payment provider failed.
+    """
+
+    debt: Debt
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} owed ({self.debt}) recorded as settled"
+
+
+class RecoveryRequested(TimelineEvent, frozen=True, kw_only=True):
+    """The database was restored or failed over. The order waits until it has been compared with the providers."""
+
+    at: datetime
+
+    def summary(self) -> str:
+        return "comparing with the providers after a database restore or failover"
+
+
+class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The order was compared with the providers after the restore or failover that was noticed at `restored_at`.
+
+    `found` describes what the providers executed and the database had lost. `doubts` says what could not be determined.
+    `unconfirmed` lists the jobs (step, part, ordinal) that may repeat a lost call. They become dead letters, so that an
+    operator decides whether to run them. If the parcel calls could not be recorded, `unrecorded` holds their
+    idempotency keys and `shipped` the numbers of the parcels that have left.
+    """
+
+    restored_at: datetime
+    at: datetime
+    found: tuple[str, ...] = ()
+    doubts: tuple[str, ...] = ()
+    unconfirmed: tuple[tuple[Step, int, int], ...] = ()
+    unrecorded: tuple[str, ...] = ()
+    shipped: tuple[int, ...] = ()
+
+    def summary(self) -> str:
+        return f"the providers show: {'; '.join(self.found)}" if self.found else "the providers show no lost calls"
+
+
+StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
+ProcessEvent = (
+    StepEvent
+    | ServiceMessageReceived
+    | DelayEmailPrepared
+    | AttentionDismissed
+    | CommentAdded
+    | OutsideRefundApproved
+    | MoneyOwedSettled
+    | ShopChangeDetected
+    | RecoveryRequested
+    | RecoveryChecked
+    | ShopEvent
+    | CustomStepEvent
+)
+
+
+def _format_job(event: StepEvent | ServiceMessageReceived) -> str:
+    return f"{event.step} {event.part}/{event.ordinal}" if event.part else f"{event.step} {event.ordinal}"

@@ -1,0 +1,230 @@
+"""Combine the state of an order, its payment, its parcels and its returns in one object."""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import assert_never
+
+from msgspec import Struct, field
+from msgspec.structs import replace
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain import returns
+from orderwright.domain.custom_steps import state as step_state
+from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.order import Order
+from orderwright.domain.payment import Payment
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.events import (
+    AttentionDismissed,
+    CommentAdded,
+    Debt,
+    DelayEmailPrepared,
+    MoneyOwedSettled,
+    OutsideRefundApproved,
+    ProcessEvent,
+    RecoveryChecked,
+    RecoveryRequested,
+    ServiceMessageReceived,
+    ShopChangeDetected,
+    StepDiscarded,
+    StepEvent,
+    StepFailed,
+    StepRestored,
+    StepRetried,
+    StepSucceeded,
+)
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.shop_connection import (
+    ParcelReported,
+    ShopConflictDetected,
+    ShopConnection,
+    ShopOrderRead,
+    ShopRefundRecorded,
+)
+from orderwright.domain.process.core.shop_connection import evolve as evolve_shop
+from orderwright.domain.returns import Returns
+from orderwright.domain.streams import category_of, fulfillment_number, returns_stream
+
+OrderStreamEvent = (
+    orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | returns.ReturnEvent | ProcessEvent
+)
+LocalJobKey = tuple[Step, int, int]
+
+
+class Recovery(Struct, frozen=True, kw_only=True):
+    """The order's comparisons with the providers after restores and failovers.
+
+    `checks` counts them. `restored_at` and `doubts` come from the latest one. `unconfirmed` holds the jobs that an
+    operator must confirm by retrying them, with the reason, and `confirmed` those that were retried. For
+    `unrecorded` and `shipped`, see `RecoveryChecked`. `shipped` also has the time of the first check that named each.
+    """
+
+    requested_at: datetime | None = None
+    checks: int = 0
+    restored_at: datetime | None = None
+    found_lost_calls: bool = False
+    doubts: tuple[str, ...] = ()
+    unconfirmed: Mapping[LocalJobKey, str] = field(default_factory=dict)
+    confirmed: frozenset[LocalJobKey] = frozenset()
+    unrecorded: frozenset[str] = frozenset()
+    shipped: Mapping[int, datetime] = field(default_factory=dict)
+
+
+class Process(Struct, frozen=True, kw_only=True):
+    """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys.
+
+    `messages` holds the latest free text that each job's service sent.
+
+    The other fields feed the needs-attention list: the error codes of rejected emails, the keys of dismissed items,
+    the changes made in the shop, the refunds owed outside the gateway, and the minor units settled per debt.
+    """
+
+    done: frozenset[LocalJobKey] = frozenset()
+    failed: Mapping[LocalJobKey, str] = field(default_factory=dict)
+    discarded: frozenset[LocalJobKey] = frozenset()
+    messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)
+    rejected_emails: tuple[str, ...] = ()
+    dismissed: frozenset[str] = frozenset()
+    shop_changes: tuple[ShopChangeDetected, ...] = ()
+    outside_refunds: tuple[OutsideRefundApproved, ...] = ()
+    settled: Mapping[Debt, int] = field(default_factory=dict)
+    delay_email: DelayEmailPrepared | None = None
+    recovery: Recovery = Recovery()
+    shop: ShopConnection = ShopConnection()
+    custom_steps: step_state.CustomSteps = step_state.CustomSteps()
+
+
+class OrderView(Struct, frozen=True, kw_only=True):
+    """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0."""
+
+    order_id: str
+    order: Order = orders.DECIDER.initial
+    payment: Payment = payments.DECIDER.initial
+    process: Process = Process()
+    returns: Returns = Returns()
+    fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
+    versions: Mapping[str, int] = field(default_factory=dict)
+
+    def paid_order_id(self) -> str:
+        """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
+        return self.returns.link.paid_order_id if self.returns.link else self.order_id
+
+    def has_unshipped_goods(self) -> bool:
+        """Return whether any unit is neither shipped nor cancelled."""
+        parcels = self.fulfillments.values()
+        return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
+
+    def handed_over(self) -> frozenset[str]:
+        """Return the IDs of the parcels that have shipped or certainly will. Pending handovers are excluded."""
+        shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
+        return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
+
+    def same_box(self, number: int) -> list[int]:
+        """Return the parcels whose units left in one box with this parcel's, starting with the original parcel."""
+        sources = {n: parcel.accepted.source if parcel.accepted else n for n, parcel in self.fulfillments.items()}
+        return sorted(n for n, source in sources.items() if source == sources[number])
+
+    def undelivered(self) -> frozenset[str]:
+        """Return the IDs of the parcels that were lost or returned to the sender."""
+        return frozenset(p.created.fulfillment_id for p in self.fulfillments.values() if p.undelivered and p.created)
+
+
+def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> OrderView:
+    """Return the view with `events` applied to `stream`. Raises `ValueError` if that is not an order's stream."""
+    versions = {**view.versions, stream: view.versions.get(stream, 0) + len(events)}
+    match category_of(stream):
+        case "order":
+            return replace(view, order=orders.DECIDER.fold(events, view.order), versions=versions)  # type: ignore[arg-type]
+        case "payment":
+            return replace(view, payment=payments.DECIDER.fold(events, view.payment), versions=versions)  # type: ignore[arg-type]
+        case "process":
+            return replace(view, process=_fold_process(view.process, events), versions=versions)
+        case "fulfillment":
+            number = fulfillment_number(stream)
+            before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
+            after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
+            if (
+                after.handed_over or after.sent
+            ):  # no return can exist earlier, so earlier appends skip this version check
+                versions.setdefault(returns_stream(view.order_id), 0)
+            return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
+        case "returns":
+            return replace(view, returns=returns.DECIDER.fold(events, view.returns), versions=versions)  # type: ignore[arg-type]
+        case _:
+            raise ValueError(f"{stream} is not a stream of an order")
+
+
+def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Process:
+    for event in events:
+        process = evolve_process(process, event)  # type: ignore[arg-type]
+    return process
+
+
+def evolve_process(process: Process, event: ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
+    """Return the state after applying `event`."""
+    match event:
+        case DelayEmailPrepared():
+            return replace(process, delay_email=event)
+        case AttentionDismissed():
+            return replace(process, dismissed=process.dismissed | {event.item})
+        case ServiceMessageReceived():
+            return replace(process, messages={**process.messages, (event.step, event.part, event.ordinal): event.note})
+        case CommentAdded():
+            return process
+        case ShopChangeDetected():
+            return replace(process, shop_changes=(*process.shop_changes, event))
+        case OutsideRefundApproved():
+            return replace(process, outside_refunds=(*process.outside_refunds, event))
+        case MoneyOwedSettled():
+            total = process.settled.get(event.debt, 0) + event.amount.amount
+            return replace(process, settled={**process.settled, event.debt: total})
+        case RecoveryRequested():
+            return replace(process, recovery=replace(process.recovery, requested_at=event.at))
+        case RecoveryChecked():
+            return _apply_recovery_check(process, event)
+        case StepSucceeded() | StepFailed() | StepRetried() | StepDiscarded() | StepRestored():
+            return _evolve_step(process, event)
+        case ShopOrderRead() | ShopRefundRecorded() | ParcelReported() | ShopConflictDetected():
+            return replace(process, shop=evolve_shop(process.shop, event))
+        case _:
+            return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
+
+
+def _apply_recovery_check(process: Process, event: RecoveryChecked) -> Process:
+    before = process.recovery
+    recovery = Recovery(
+        checks=before.checks + 1,
+        restored_at=event.restored_at,
+        found_lost_calls=before.found_lost_calls or bool(event.found),
+        doubts=event.doubts,
+        unconfirmed={**before.unconfirmed, **dict.fromkeys(event.unconfirmed, "; ".join(event.doubts))},
+        confirmed=before.confirmed,
+        unrecorded=before.unrecorded.union(event.unrecorded),
+        shipped={**dict.fromkeys(event.shipped, event.at), **before.shipped},
+    )
+    return replace(process, recovery=recovery)
+
+
+def _evolve_step(process: Process, event: StepEvent) -> Process:
+    key = (event.step, event.part, event.ordinal)
+    match event:
+        case StepSucceeded():
+            if code := event.email_rejection():
+                process = replace(process, rejected_emails=(*process.rejected_emails, code))
+            return replace(process, done=process.done | {key})
+        case StepFailed():
+            failed = {**process.failed, key: event.reason}
+            return replace(process, failed=failed, discarded=process.discarded - {key})
+        case StepRetried():
+            failed = {k: v for k, v in process.failed.items() if k != key}
+            unconfirmed = {k: v for k, v in process.recovery.unconfirmed.items() if k != key}
+            recovery = replace(process.recovery, unconfirmed=unconfirmed, confirmed=process.recovery.confirmed | {key})
+            return replace(process, failed=failed, discarded=process.discarded - {key}, recovery=recovery)
+        case StepDiscarded():
+            return replace(process, discarded=process.discarded | {key})
+        case StepRestored():
+            return replace(process, discarded=process.discarded - {key})
+        case _:
+            assert_never(event)

@@ -1,0 +1,80 @@
+"""Timeouts and business settings for order processing."""
+
+from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime, timedelta, tzinfo
+
+from msgspec import Struct
+
+from orderwright.domain.fulfillment import Sender
+from orderwright.domain.order.events import OptionalEmail
+from orderwright.domain.order.holds import RuleHold
+from orderwright.domain.order.state import Order
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+
+
+class Policy(Struct, frozen=True, kw_only=True):
+    """Settings used by the process manager and the steps.
+
+    - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
+    - `label_keys_expire`: whether `key_window` also applies to label purchases.
+    - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
+      is a margin for latency and clock skew.
+    - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
+    - `authorization_margin`: how long an authorization must remain valid at a handover.
+    - `hold_rule`, `warehouse_rule`: the shop's business rules. Only steps call them, so a replay never does.
+    - `has_custom_steps`: the risk assessment also asks which of the shop's custom steps apply.
+    - `one_capture`: the gateway releases the remainder of an authorization on the first capture.
+    - `amount_steps`: the smallest amount increment that the gateway accepts, by currency, where it is not 1.
+    - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
+      pay again.
+    - `sender`: how newly planned parcels are dispatched.
+    - `warehouse_setups`: by ID, the warehouses that name their own service or have untracked stock.
+    - `sender_countries`: by warehouse ID, the country of the sender on its labels.
+    - `letters`: the optional customer emails enabled for new orders.
+    - `pick_within`: the time a warehouse has to ship a parcel.
+    - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
+    - `return_window`: how long after its delivery a parcel's goods can be returned.
+    - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
+    - `sync_payments`: the gateway can report a payment's current state.
+    - `zone`: the shop's time zone, which determines when a delivery is overdue.
+    """
+
+    backorder_recheck: timedelta = timedelta(hours=1)
+    backorder_wait: timedelta = timedelta(days=30)
+    consolidation_window: timedelta = timedelta(0)
+    payment_answer: timedelta = timedelta(days=3)
+    key_window: timedelta = timedelta(hours=24)
+    label_keys_expire: bool = True
+    authorization_life: timedelta = timedelta(days=7)
+    authorization_margin: timedelta = timedelta(hours=1)
+    hold_rule: Callable[[Order], Sequence[RuleHold]] | None = None
+    warehouse_rule: Callable[[Order, Sequence[Warehouse]], list[Warehouse]] | None = None
+    has_custom_steps: bool = False
+    one_capture: bool = False
+    amount_steps: tuple[tuple[str, int], ...] = ()
+    cancel_unpaid: bool = False
+    sender: Sender = "carrier"
+    warehouse_setups: Mapping[str, WarehouseSetup] = {}
+    sender_countries: Mapping[str, str] = {}
+    letters: tuple[OptionalEmail, ...] = ()
+    pick_within: timedelta = timedelta(days=2)
+    unheard_of: timedelta = timedelta(days=14)
+    return_window: timedelta = timedelta(days=30)
+    paid_before: tuple[str, ...] = ()
+    sync_payments: bool = False
+    zone: tzinfo = UTC
+
+    def setup_of(self, warehouse: str) -> WarehouseSetup:
+        """Return how the warehouse ships new parcels."""
+        return self.warehouse_setups.get(warehouse) or WarehouseSetup(sender=self.sender)
+
+    def senders(self) -> set[Sender]:
+        """Return every way in which new parcels can be dispatched."""
+        return {self.sender, *(setup.sender for setup in self.warehouse_setups.values())}
+
+    def may_act_for(self, since: datetime, now: datetime) -> timedelta:
+        """Return how much longer a request whose key was first used at or after `since` can be safely resent.
+
+        A result of zero or less means that the idempotency key may have expired.
+        """
+        return self.key_window * 0.9 - (now - since)

@@ -1,0 +1,182 @@
+"""The steps that plan, call, undo and time out the shop's custom steps.
+
+A custom step has no status lookup. Its code must be idempotent by key, so every attempt repeats the call.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from msgspec.structs import replace
+
+from orderwright.domain import order as orders
+from orderwright.domain import outside
+from orderwright.domain.custom_steps.events import (
+    CustomStepEvent,
+    CustomStepReturned,
+    CustomStepsPlanned,
+    CustomStepStarted,
+    CustomStepTimedOut,
+    CustomStepUndone,
+    CustomStepWithdrawn,
+    WithdrawalCause,
+)
+from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    on_order,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.custom_steps import progress
+from orderwright.domain.process.custom_steps.progress import Task
+from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
+from orderwright.domain.streams import process_stream
+
+
+def plan(view: OrderView, steps: Sequence[PlannedStep], context: Context) -> Changes:
+    """Add the steps that the order does not have yet."""
+    known = {step.name for step in view.process.custom_steps.planned}
+    new = tuple(step for step in steps if step.name not in known)
+    return record(view, CustomStepsPlanned(steps=new, at=context.now)) if new and not view.order.is_ending() else ()
+
+
+def current_subject(view: OrderView) -> outside.StepSubject:
+    """Describe the whole order as it is now, for the steps' `when` functions."""
+    placed = require_placed(view)
+    return outside.StepSubject(placed=placed, country=placed.country, units=progress.units_of(view, 0))
+
+
+def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    task = _require_task(view, key)
+    step, run = task.step, task.run
+    if cause := progress.withdrawal_cause(view, task):  # an earlier attempt failed, so its outcome is unknown
+        return StepResult(changes=_withdraw(view, task, cause, context))
+    if run.started and run.status not in {"running", "timed_out"}:
+        ended = CustomStepReturned(name=step.name, parcel=task.parcel, outcome="unknown", at=context.now)
+        return StepResult(changes=record(view, ended))
+    started = run.started or CustomStepStarted(
+        name=step.name,
+        parcel=task.parcel,
+        key=progress.step_key(view, task),
+        calls=step.has_run,
+        address=view.order.address,
+        country=require_placed(view).country,
+        units=progress.units_of(view, task.parcel),
+        deadline=None if step.timeout_s is None else context.now + timedelta(seconds=step.timeout_s),
+        total=require_placed(view).total if view.order.original else None,
+        at=context.now,
+    )
+    changes = () if run.started else record(view, started)
+    request = _request(view, _require_task(after(view, changes), key), started, undo=False) if step.has_run else None
+    return StepResult(changes=changes, request=request)
+
+
+def conclude_custom(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.CustomStepResult):
+        raise unexpected_response(key, response)
+    task = progress.task_of(view, key.part, key.ordinal)
+    if task is None or not task.run.calling:
+        return StepResult()
+    returned = CustomStepReturned(
+        name=task.step.name,
+        parcel=task.parcel,
+        outcome=response.outcome,
+        reason=response.reason,
+        note=response.data,
+        at=context.now,
+    )
+    return StepResult(changes=record(view, returned))
+
+
+def begin_undo(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    task = _require_task(view, key)
+    if task.run.undo_skipped:  # no other attempt is in progress, because a job runs only once at a time
+        ended = CustomStepReturned(name=task.step.name, parcel=task.parcel, outcome="unknown", at=context.now)
+        return StepResult(changes=record(view, ended))
+    cause, started = progress.withdrawal_cause(view, task), task.run.started
+    request = _request(view, task, started, undo=True) if started and task.step.has_undo else None
+    return StepResult(changes=_withdraw(view, task, cause, context) if cause else (), request=request)
+
+
+def conclude_undo(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.CustomStepResult):
+        raise unexpected_response(key, response)
+    task = progress.task_of(view, key.part, key.ordinal)
+    if task is None or task.run.status != "undoing":
+        return StepResult()
+    return StepResult(changes=record(view, CustomStepUndone(name=task.step.name, parcel=task.parcel, at=context.now)))
+
+
+def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Apply the step's `on_timeout`. If nothing is left to cancel, the order waits for an operator instead."""
+    task = _require_task(view, key._replace(part=key.part - FIRST_TIMER_PART))
+    if (started := task.run.started) and started.deadline and context.now < started.deadline:
+        return StepResult(again_after=started.deadline - context.now)
+    action = "hold" if _may_have_lost_a_report(view, task, context) else task.step.on_timeout
+    cancellation: Changes = ()
+    if action == "cancel" and not (view.order.to_plan() or len(view.handed_over()) < len(view.order.assignments)):
+        action = "hold"
+    if action == "cancel":
+        command = orders.RequestCancellation(
+            reason=orders.CancelReason.EXPIRED,
+            note=f"the step {task.step.name} timed out",
+            by="timer",
+            at=context.now,
+            handed_over=view.handed_over(),
+        )
+        cancellation = on_order(view, command)
+    timed_out = CustomStepTimedOut(name=task.step.name, parcel=task.parcel, action=action, at=context.now)
+    return StepResult(changes=record(view, timed_out) + cancellation)
+
+
+def record(view: OrderView, event: CustomStepEvent) -> Changes:
+    return ((process_stream(view.order_id), (event,)),)
+
+
+def _require_task(view: OrderView, key: JobKey) -> Task:
+    task = progress.task_of(view, key.part, key.ordinal)
+    assert task is not None  # noqa: S101 - only desired jobs begin
+    return task
+
+
+def _may_have_lost_a_report(view: OrderView, task: Task, context: Context) -> bool:
+    """Return whether the database lost events while the run was waiting, so that only a person can tell its result."""
+    restore, started = context.restore, task.run.started
+    if restore is None or started is None or started.at > restore.at:
+        return False
+    return restore.confirmed or view.process.recovery.found_lost_calls
+
+
+def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Context) -> Changes:
+    event = CustomStepWithdrawn(
+        name=task.step.name, parcel=task.parcel, cause=cause, needs_undo=task.step.has_undo, at=context.now
+    )
+    return record(view, event)
+
+
+def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
+    """Describe the order as it was when the run started, so that every attempt and the undo get the same data."""
+    placed, results = require_placed(view), dict(task.run.inputs)
+    if undo and task.run.data:
+        results[task.step.name] = task.run.data
+    created = view.fulfillments[task.parcel].created if task.parcel else None
+    subject = outside.StepSubject(
+        placed=replace(placed, total=started.total or (view.order.original or placed).total),
+        country=started.country,
+        units=started.units,
+        parcel=task.parcel,
+        warehouse=created.warehouse if created else "",
+        results=results,
+    )
+    return outside.CallCustomStep(
+        key=started.key,
+        name=task.step.name,
+        undo=undo,
+        subject=subject,
+        person=(*view.order.former_people, placed.person)[started.address],
+    )

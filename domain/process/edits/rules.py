@@ -1,0 +1,98 @@
+"""Decide what happens next to a requested order edit, and how much money it needs."""
+
+from datetime import datetime
+from typing import Literal
+
+from orderwright.domain.order import editing
+from orderwright.domain.order.events import EditRefusal, EditRequested, HoldReason
+from orderwright.domain.payment.surcharge import capture_id
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
+from orderwright.domain.process.payments.balance import (
+    balance,
+    repaid,
+    returned_overpayment,
+    unexplained_external_refunds,
+)
+from orderwright.domain.process.payments.capture_amounts import (
+    unused_credit,
+    value_ordered,
+    value_paid,
+    value_remaining,
+)
+from orderwright.domain.streams import order_stream
+
+_FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
+
+
+def revision(view: OrderView) -> int:
+    """Return a number that grows when the order's goods or address change or a parcel leaves, and at no other time."""
+    order = view.order
+    edits = len(order.edits) + sum(edit.status != "pending" for edit in order.edits)
+    return 1 + edits + order.cancellations + order.address + sum(p.has_left() for p in view.fulfillments.values())
+
+
+def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
+    """Return the view with the edit applied to the order's lines, for calculating amounts. Its parcels are unchanged."""
+    return extend(view, order_stream(view.order_id), [editing.apply(view.order, edit, view.handed_over(), at)])
+
+
+def amount_due(view: OrderView, edit: EditRequested) -> int:
+    """Return by how much the edit raises the value of the goods, less the money that is held and pays for no goods."""
+    before, surcharge = value_remaining(view), view.payment.surcharges.get(edit.number)
+    increase = value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
+    if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
+        increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
+    return max(0, increase - _spare(view))
+
+
+def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
+    """Return what to do with the pending edit, or why to refuse it. Its parcels must have stopped."""
+    edit = view.order.editing
+    assert edit is not None  # noqa: S101 - the caller checks it
+    if not editing.is_possible(view.order, edit, view.handed_over()):
+        return "too_late"
+    if edit.lines and unrepeatable_step(view):
+        return "too_late"
+    due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
+    if not due:
+        return "apply"
+    if surcharge is None:
+        return "charge" if edit.token and due <= edit.due else "payment_changed"
+    if surcharge.status in {"started", "authorized"}:
+        return "charge" if due <= surcharge.amount.amount else "payment_changed"
+    return "payment_failed" if surcharge.code or surcharge.status == "captured" else "payment_changed"
+
+
+def payment_must_wait(view: OrderView) -> bool:
+    """Return whether the pending edit needs money, but the risk check, a fraud hold or a custom step comes first."""
+    order = view.order
+    if order.editing is None:
+        return False
+    is_held = any(hold.reason in _FRAUD_HOLDS for hold in order.holds.values())
+    return (is_held or order.risk is None or blocks(view, "authorize")) and next_action(view) == "charge"
+
+
+def checkout_tokens(view: OrderView, policy: Policy) -> list[str]:
+    """Return the tokens of the edits that name a checkout payment."""
+    return [edit.request.token for edit in view.order.edits if edit.request.token.startswith(policy.paid_before)]
+
+
+def _spare(view: OrderView) -> int:
+    """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
+    value, money = value_remaining(view), balance(view)
+    held = _approved(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
+    held -= unexplained_external_refunds(view, value.currency) + money.disputed
+    return max(0, held - (value.amount - value_paid(view).amount))
+
+
+def _approved(view: OrderView) -> int:
+    """Return how much the order's own payment may still collect."""
+    payment = view.payment
+    if payment.authorized is None:
+        of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}
+        is_untouched = not (payment.external_captures.keys() - of_edits or payment.open or payment.declined)
+        return value_ordered(view, original=True).amount if is_untouched else 0
+    is_usable = payment.holds_money() and (payment.taken or not (payment.one_capture and payment.drawn_on))
+    return payment.remainder() if is_usable and not payment.closed_by_capture else 0

@@ -1,0 +1,225 @@
+"""The steps that take the second payment of an order edit, and that apply or refuse the edit."""
+
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Incident
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order.events import EditRefused, HoldReason
+from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, key_of
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    external_call,
+    on_payment,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.edits import goods as edit_goods
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.streams import order_stream, payment_stream
+from orderwright.domain.values import Money, subtract_units
+
+NOT_PAID_IN_TIME = "not_paid_in_time"
+
+
+def finish_edit(view: OrderView, context: Context) -> Changes:
+    """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
+    edit, stream = view.order.editing, order_stream(view.order_id)
+    action = "out_of_stock" if _has_lost_stock(view, context) else edits.next_action(view)
+    assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
+    surcharge = view.payment.surcharges.get(edit.number)
+    is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
+    sync = request_sync(view, "an edit did not use its payment", context) if is_unread else ()
+    if action != "apply":
+        code = surcharge.code if surcharge and action == "payment_failed" else ""
+        refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
+        return ((stream, (refused,)), *_refund(view, surcharge, context), *sync)
+    return edit_goods.apply(view, edit, context) + sync
+
+
+def _has_lost_stock(view: OrderView, context: Context) -> bool:
+    """Return whether the pending edit could go on, but more of its goods are missing than its request reported.
+
+    After a restore, the recorded stock proves nothing, and the edit may already have been applied.
+    """
+    edit = view.order.editing
+    if edit is None or HoldReason.RECOVERY in view.order.holds or edits.next_action(view) not in {"apply", "charge"}:
+        return False
+    return bool(subtract_units(edit_goods.preview(view, edit, context).out_of_stock, edit.out_of_stock))
+
+
+def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
+    """Return the money of a refused edit. During a dispute, that waits until nothing is left to ship."""
+    payment = view.payment
+    if surcharge is None or surcharge.status != "captured" or payment.has_open_dispute():
+        return ()
+    currency = surcharge.amount.currency
+    kept = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
+    amount = Money(amount=min(kept, payment.most_refundable(currency)), currency=currency)
+    refund = payments.PromiseRefund(
+        amount=amount, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
+    )
+    return on_payment(view, refund) if amount.amount > 0 else ()
+
+
+def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Authorize the payment, then capture it, or void it if the edit can no longer be applied."""
+    edit, surcharge = view.order.edits[key.part - 1].request, view.payment.surcharges.get(key.part)
+    changes: Changes = ()
+    if not (surcharge and surcharge.open):
+        if view.order.editing == edit and _has_lost_stock(view, context):
+            changes = finish_edit(view, context)
+            if surcharge is None:
+                return StepResult(changes=changes)
+        changes += _record(view, _start(after(view, changes), key.part, surcharge, context))
+    surcharge = after(view, changes).payment.surcharges[key.part]
+    call = surcharge.open_key
+    request: outside.Request
+    match surcharge.open:
+        case "authorize":
+            request = outside.AuthorizePayment(
+                key=call, order_id=view.order_id, amount=surcharge.amount, token=edit.token
+            )
+        case "capture":
+            request = outside.CapturePayment(
+                key=call, authorization=surcharge.reference, amount=surcharge.amount, last=True
+            )
+        case _:
+            request = outside.VoidPayment(key=call, authorization=surcharge.reference)
+    return external_call(changes, request, surcharge.open_since, context)
+
+
+def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
+    order_id, now = view.order_id, context.now
+    if surcharge is None:
+        edit = view.order.edits[number - 1].request
+        amount = Money(amount=edits.amount_due(view, edit), currency=require_placed(view).total.currency)
+        key = key_of(order_id, number, "authorize")
+        return payments.AuthorizationStarted(key=key, ordinal=1, amount=amount, token=edit.token, at=now)
+    is_pending = view.order.edits[number - 1].status == "pending"
+    if surcharge.status == "authorized" and is_pending and edits.next_action(view) == "charge":
+        return payments.CaptureStarted(
+            key=key_of(order_id, number, "capture"),
+            ordinal=1,
+            fulfillment_id=capture_id(order_id, number),
+            amount=surcharge.amount,
+            last=True,
+            at=now,
+        )
+    return payments.VoidStarted(key=key_of(order_id, number, "void"), ordinal=1, at=now)
+
+
+def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context: Context) -> outside.Answer:
+    """Treat an unfinished checkout as declined once the goods have waited too long or the edit is no longer possible.
+
+    That is safe because a payment sync records or voids the payment if the customer completes it later.
+    """
+    edit, surcharge, policy = view.order.editing, view.payment.surcharges.get(key.part), context.policy
+    if not (edit and surcharge and surcharge.open == "authorize" and surcharge.open_since):
+        return pending
+    is_over = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
+    if is_over and policy.sync_payments and edit.token.startswith(policy.paid_before):
+        return outside.PaymentDeclined(code=NOT_PAID_IN_TIME, hard=False)
+    return pending
+
+
+def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if (surcharge := view.payment.surcharges.get(key.part)) is None:
+        raise unexpected_response(key, response)
+    if surcharge.open is None or surcharge.calls != key.ordinal:
+        return StepResult()
+    call, now, payment_id = surcharge.open_key, context.now, capture_id(view.order_id, key.part)
+    event: payments.PaymentEvent
+    match surcharge.open, response:
+        case "authorize", outside.PaymentAuthorized() | outside.PaymentCaptured():
+            event = _authorized(view, surcharge, response, context)
+        case "authorize", outside.PaymentDeclined(code=code, hard=hard):
+            event = payments.AuthorizationDeclined(key=call, code=code, kind="hard" if hard else "soft", at=now)
+        case "capture", outside.PaymentCaptured(reference=reference, amount=amount):
+            _require_amount(surcharge, amount)
+            event = payments.Captured(key=call, fulfillment_id=payment_id, reference=reference, amount=amount, at=now)
+        case "capture", outside.Refused(code=code):
+            event = payments.CaptureFailed(key=call, fulfillment_id=payment_id, code=code, at=now)
+        case "void", outside.PaymentVoided(reference=reference):
+            event = payments.Voided(key=call, reference=reference, amount=surcharge.amount, at=now)
+        case "void", outside.Refused(code=code):
+            event = payments.VoidFailed(key=call, code=code, at=now)
+        case _:
+            raise unexpected_response(key, response)
+    changes = _record(view, event, *_captured_at_checkout(view.order_id, key.part, event))
+    return StepResult(changes=changes + _sync_once_settled(view, changes, context))
+
+
+def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEvent) -> list[payments.PaymentEvent]:
+    """Return the capture of a payment that the checkout has taken. As for a parcel, it needs no call."""
+    if not (isinstance(event, payments.Authorized) and event.taken):
+        return []
+    key, capture, amount = key_of(order_id, number, "capture"), capture_id(order_id, number), event.amount
+    return [
+        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=event.at),
+        payments.Captured(key=key, fulfillment_id=capture, reference=event.taken, amount=amount, at=event.at),
+    ]
+
+
+def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
+    """Request a sync, which has skipped the payment so far. It finds reviews, refunds and disputes before goods move."""
+    view = after(view, changes)
+    return () if view.payment.unsettled_surcharges() else request_sync(view, "the payment of an edit ended", context)
+
+
+def _authorized(
+    view: OrderView,
+    surcharge: Surcharge,
+    response: outside.PaymentAuthorized | outside.PaymentCaptured,
+    context: Context,
+) -> payments.PaymentEvent:
+    """Accept the payment. One that the shop's checkout has captured counts with whatever amount it has."""
+    key, now = surcharge.open_key, context.now
+    if response.reference in view.payment.references():  # counting it again would ship goods unpaid
+        return payments.AuthorizationDeclined(key=key, code=ALREADY_USED, kind="soft", at=now)
+    if isinstance(response, outside.PaymentCaptured):
+        reference = response.reference
+        return payments.Authorized(
+            key=key, reference=reference, amount=response.amount, expires_at=now, at=now, taken=reference
+        )
+    _require_amount(surcharge, response.amount)
+    return payments.Authorized(
+        key=key, reference=response.reference, amount=response.amount, expires_at=response.expires_at, at=now
+    )
+
+
+def _require_amount(surcharge: Surcharge, amount: Money) -> None:
+    if amount != surcharge.amount:
+        raise Incident(
+            f"the gateway reports {format_money(amount)} instead of {format_money(surcharge.amount)} "
+            f"(key {surcharge.open_key})"
+        )
+
+
+def manual_response(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:
+    """Build the response to the pending call from the reference that an operator entered."""
+    surcharge = view.payment.surcharges[key.part]
+    if surcharge.open == "authorize":
+        expires_at = context.now + context.policy.authorization_life
+        return outside.PaymentAuthorized(reference=reference, amount=surcharge.amount, expires_at=expires_at)
+    if surcharge.open == "capture":
+        return outside.PaymentCaptured(reference=reference, amount=surcharge.amount)
+    return outside.PaymentVoided(reference=reference)
+
+
+def record_not_done(view: OrderView, key: JobKey, _reference: str, context: Context) -> Changes:
+    """Record an operator's confirmation that the pending call had no effect. The edit is then refused."""
+    surcharge = view.payment.surcharges[key.part]
+    if surcharge.open is None:
+        return ()
+    changes = _record(view, payments.OperationNotDone(key=surcharge.open_key, operation=surcharge.open, at=context.now))
+    return changes + _sync_once_settled(view, changes, context)
+
+
+def _record(view: OrderView, *events: payments.PaymentEvent) -> Changes:
+    return ((payment_stream(view.order_id), events),)

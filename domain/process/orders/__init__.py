@@ -1,0 +1,1 @@
+"""The steps that concern a whole order: cancelling it, closing it, and emailing its customer."""

@@ -1,0 +1,69 @@
+"""Steps that cancel an order, close an order, and handle the expiry of a hold, an authorization or a custom step."""
+
+from collections.abc import Sequence
+
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.process.core.context import (
+    Context,
+    StepResult,
+    on_order,
+    on_payment,
+    parcel_stock,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
+from orderwright.domain.process.custom_steps.steps import time_out
+from orderwright.domain.process.edits.goods import stock_to_edit
+from orderwright.domain.process.edits.steps import finish_edit
+from orderwright.domain.process.scheduling import AUTHORIZATION, EDIT, SURPLUS
+from orderwright.domain.process.shipping.surplus_acceptance import accept_owed
+from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
+
+
+def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
+    """Return the stock streams of the order's backorders, its unshipped parcels and its pending edit."""
+    open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
+    streams = backordered_stock(view) | stock_to_edit(view, warehouses)
+    return streams.union(*(parcel_stock(view, number) for number in open_parcels))
+
+
+def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Complete a cancellation or an edit, or cancel the plans for units that have left in another parcel."""
+    if key.part == EDIT:
+        return StepResult(changes=finish_edit(view, context))
+    if key.part == SURPLUS:
+        return StepResult(changes=accept_owed(view, context))
+    changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
+    return StepResult(changes=changes + end_plans(view, changes, context))
+
+
+def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    if key.part >= FIRST_TIMER_PART:
+        return time_out(view, key, context)
+    if key.part == AUTHORIZATION:
+        return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
+    expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)
+    if expired is None:
+        return StepResult()
+    if not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments):
+        release = orders.ReleaseHold(
+            reason=None, name=expired.name, note="nothing is left to hold", by="timer", at=context.now
+        )
+        return StepResult(changes=on_order(view, release))
+    reason = CancelReason.DECLINED if expired.reason is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
+    command = orders.RequestCancellation(
+        reason=reason,
+        note=f"the hold {expired.name} expired",
+        by="timer",
+        at=context.now,
+        handed_over=view.handed_over(),
+    )
+    return StepResult(changes=on_order(view, command))
+
+
+def begin_close(view: OrderView, _key: JobKey, context: Context) -> StepResult:
+    return StepResult(changes=on_order(view, orders.CloseOrder(undelivered=view.undelivered(), at=context.now)))

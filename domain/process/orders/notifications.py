@@ -1,0 +1,182 @@
+"""The step that emails the customer about an order. It selects the email template and its variables."""
+
+from collections.abc import Sequence
+
+from orderwright.domain import outside
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.ordinals import ReturnEmail, Template, parse_email
+from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.streams import process_stream
+from orderwright.domain.values import Units
+
+EmailContent = tuple[str, tuple[tuple[str, str], ...]]
+"""A template name and its variables."""
+
+_MAX_LISTED_LINES = 20
+
+
+def needs_promise_date(view: OrderView, key: JobKey) -> bool:
+    """Return whether `begin_notify` reads `Context.expected_on` for this job."""
+    return key.step is Step.NOTIFY and key.ordinal == Template.DELAYED and view.process.delay_email is None
+
+
+def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Build the email request. A retry has the same content even if the order has changed since."""
+    changes: Changes = ()
+    if needs_promise_date(view, key):
+        units = tuple(backorder.units for backorder in view.order.backorders if backorder.units.quantity)
+        prepared = DelayEmailPrepared(units=units, expected_on=context.expected_on.get(key.order_id), at=context.now)
+        changes = ((process_stream(key.order_id), (prepared,)),)
+    template, variables = _email_content(after(view, changes), key)
+    if require_placed(view).language:
+        variables = (*variables, ("language", require_placed(view).language))
+    request = outside.NotifyCustomer(
+        key=_idempotency_key(view, key, context.restore),
+        order_id=key.order_id,
+        person=(*view.order.former_people, require_placed(view).person)[0],
+        template=template,
+        facts=variables,
+        label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
+    )
+    return StepResult(changes=changes, request=request)
+
+
+def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.CustomerNotified(message_id=message_id):
+            detail = message_id
+        case outside.Refused(code=code):
+            detail = f"refused ({code})"
+        case _:
+            raise unexpected_response(key, response)
+    done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)
+    return StepResult(changes=((process_stream(key.order_id), (done,)),))
+
+
+def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
+    """Return the email's key. It names the restore if a lost refund, edit or the like may have had the same number."""
+    usual = f"{key.order_id}:notify:{key.part}:{key.ordinal}"
+    if restore is None or not restore.may_affect(require_placed(view)):
+        return usual
+    template, number, _ = parse_email(key.ordinal)
+    match template:
+        case Template.REFUNDED:
+            numbered_at = view.payment.refunds[number].approved_at
+        case Template.EDITED:
+            numbered_at = view.order.edits[number - 1].request.at
+        case Template.RETURN:
+            numbered_at = view.returns.require(number).opened.at
+        case Template.CANCELLED:
+            numbered_at = None  # the order's state does not keep it
+        case _:
+            return usual
+    if numbered_at and numbered_at < restore.at:
+        return usual
+    return f"{key.order_id}:notify:restore-{restore.at.timestamp():.0f}:{key.part}:{key.ordinal}"
+
+
+def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR0911 - one case per email
+    template, number, return_email = parse_email(key.ordinal)
+    if return_email:
+        return _return_email(view, number, return_email)
+    match template:
+        case Template.SHIPPED:
+            return _shipped_email(view, key.part)
+        case Template.READY_FOR_PICKUP:
+            parcel = view.fulfillments[key.part]
+            store = parcel.created.warehouse if parcel.created else ""
+            return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
+        case Template.PLACED:
+            placed = view.order.original or require_placed(view)
+            ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
+            return "order_placed", (
+                _lines_variable(view, ordered),
+                *_amount_variables(placed.total.amount, placed.total.currency),
+            )
+        case Template.DELAYED if prepared := view.process.delay_email:
+            day = [("expected_on", prepared.expected_on.isoformat())] if prepared.expected_on else []
+            return "order_delayed", (_lines_variable(view, prepared.units), *day)
+        case Template.REFUNDED:
+            refund = view.payment.refunds[number]
+            return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
+        case Template.CANCELLED:
+            return _cancelled_email(view, number)
+        case Template.EDITED:
+            return _edited_email(view, number)
+        case _:
+            code = view.payment.decline_codes.get(number)
+            return "payment_unfinished" if code == outside.MUST_ACT else "payment_declined", ()
+
+
+def _shipped_email(view: OrderView, number: int) -> EmailContent:
+    parcel = view.fulfillments[number]
+    tracking = (parcel.tracking or "") if parcel.is_numbered else ""
+    has_carrier = tracking and parcel.carrier not in {"", MANUAL}
+    link = [("tracking_url", parcel.tracking_url)] if parcel.tracking_url else []
+    return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []), *link)
+
+
+def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailContent:
+    item = view.returns.require(number)
+    variables = [("return_number", str(number))]
+    if email is ReturnEmail.REPLACEMENT_CREATED and item.settlement:
+        variables += [
+            _lines_variable(view, item.settlement.units),
+            ("replacement", decode_id(item.settlement.replacement_id)),
+        ]
+    elif email is not ReturnEmail.RETURN_RECEIVED:  # the received units can change between two attempts
+        variables += [_lines_variable(view, item.opened.units), ("warehouse", item.opened.warehouse)]
+    return email.name.lower(), tuple(variables)
+
+
+def _label_key(view: OrderView, ordinal: int) -> str:
+    label = view.returns.require(parse_email(ordinal).number).label.purchased
+    return label.key if label else ""
+
+
+def _amount_variables(amount: int, currency: str) -> tuple[tuple[str, str], ...]:
+    return ("amount", str(amount)), ("currency", currency)
+
+
+def _cancelled_email(view: OrderView, cancellation: int) -> EmailContent:
+    """Return the email for a cancellation. For a partial one, it lists the cancelled lines."""
+    reason = ("reason", str(view.order.cancel_reasons[cancellation - 1]))
+    lines = view.order.cancelled_lines.get(cancellation)
+    if lines is None:
+        return "order_cancelled", (reason,)
+    return "lines_cancelled", (reason, _lines_variable(view, lines))
+
+
+def _edited_email(view: OrderView, number: int) -> EmailContent:
+    """Return the email for an edit. It states the change of the total, because the total includes cancelled units."""
+    edit, surcharge = view.order.edits[number - 1], view.payment.surcharges.get(number)
+    request = edit.request
+    added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in request.ordered_lines()]
+    charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
+    return "order_edited", (
+        _lines_variable(view, added),
+        ("removed", _lines_variable(view, request.units)[1]),
+        ("change", "higher" if edit.increase > 0 else "lower" if edit.increase else "none"),
+        *_amount_variables(abs(edit.increase), require_placed(view).total.currency),
+        ("second_payment", str(request.due if request.paid_by else charged)),
+    )
+
+
+def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
+    items = as_ordered(require_placed(view).bundles, items)
+    listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
+    more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
+    return "lines", ", ".join([*listed, *more])

@@ -1,0 +1,1 @@
+"""Rules and steps for an order's money: authorization, capture, refunds, the balance, and provider updates."""

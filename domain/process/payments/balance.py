@@ -1,0 +1,173 @@
+"""Compare the amount that a customer paid for an order with the value of the order's goods.
+
+Refunds are subtracted from the amount paid. The value covers both shipped goods and goods that are waiting to ship.
+"""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orderwright.domain.payment import Payment
+from orderwright.domain.payment.surcharge import capture_id
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.capture_amounts import (
+    has_credit,
+    unapplied_surcharges,
+    unused_credit,
+    value_handed_over,
+    value_not_cancelled,
+    value_paid,
+)
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Money
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Balance:
+    """An order's money at the payment provider, in minor units of the order's currency.
+
+    - `refunded`: paid out or pending at the provider, including external refunds. `refunds_owed` are only approved.
+    - `disputed`, `lost`: open and lost disputes.
+    - `kept`: received, less approved refunds, external refunds and lost disputes.
+    - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
+    - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back.
+    """
+
+    received: int
+    refunded: int
+    refunds_owed: int
+    disputed: int
+    lost: int
+    kept: int
+    shipped: int
+    overpaid: int
+    shortfall: int
+
+
+def balance(view: OrderView) -> Balance:
+    """Return the order's balance."""
+    payment, shipped = view.payment, value_handed_over(view)
+    currency = shipped.currency
+    received = payment.captured_total() + payment.prepaid_remainder() + payment.captured_externally(currency)
+    shares = [share for _, _, share in payment.shares() if share.amount.currency == currency]
+    approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
+    external, lost = payment.refunded_externally(currency), payment.taken_back(currency)
+    unapproved = external - payment.replaced_refunds(currency).total()
+    kept = received - approved - unapproved - lost
+    recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
+    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
+    overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
+    missing = shipped.amount - (kept - repaid(view))
+    return Balance(
+        received=received,
+        refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
+        refunds_owed=sum(share.amount.amount for share in shares if share.is_unsent()),
+        disputed=sum(
+            d.amount.amount for d in payment.disputes.values() if d.lost is None and d.amount.currency == currency
+        ),
+        lost=lost,
+        kept=kept,
+        shipped=shipped.amount,
+        overpaid=max(0, overpaid),
+        shortfall=max(0, min(unexplained_external_refunds(view, currency) - intended, missing)),
+    )
+
+
+def unexplained_external_refunds(view: OrderView, currency: str) -> int:
+    """Return the external refunds and lost disputes, less those with a known purpose.
+
+    The known purposes are to return a rejected payment, to pay a refund that had failed, and to pay for a return.
+    """
+    payment = view.payment
+    if not (payment.external_refunds or payment.disputes):
+        return 0
+    explained = payment.returned_credit(currency) + payment.replaced_refunds(currency).total()
+    explained += sum(credit.deducted_external for credit in view.returns.credits if credit.amount.currency == currency)
+    return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)
+
+
+def failed_external_refunds(view: OrderView) -> int:
+    """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
+    payment = view.payment
+    of_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
+    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in of_disputes]
+    if not failed:
+        return 0
+    currency = value_paid(view).currency
+    total = sum(amount.amount for amount in failed if amount.currency == currency)
+    total -= payment.replaced_refunds(currency, failed=True).total()
+    total -= sum(refund.failed_externally for refund in payment.refunds.values())
+    # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
+    replaced = payment.replaced_refunds(currency)
+    unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
+    kept = payment.most_refundable(currency) + payment.prepaid_remainder() + unpaid_again
+    return min(total, kept - balance(view).overpaid)
+
+
+def _prepaid_total(payment: Payment) -> int:
+    """A prepayment is not an overpayment while it has a remainder, because the void step refunds that."""
+    return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
+
+
+def _reserves_credit(view: OrderView) -> bool:
+    """Return whether a worker will refund any excess. Until all goods have shipped, another edit can still use it."""
+    return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
+
+
+def returned_overpayment(view: OrderView) -> int:
+    """Return what operators refunded before anything was paid for, which can only have been an overpayment."""
+    refunds = view.payment.refunds.values()
+    return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
+
+
+def repaid(view: OrderView) -> int:
+    """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
+    return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
+
+
+def refund_limit(view: OrderView) -> int:
+    """Return the maximum amount that an operator can refund.
+
+    This excludes money that was captured in advance for unshipped goods. Cancelling those goods refunds it.
+    """
+    total = value_not_cancelled(view)
+    reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
+    if _reserves_credit(view):
+        pending = view.order.editing and view.payment.refundable(capture_id(view.order_id, view.order.editing.number))
+        reserved = max(reserved, unused_credit(view) - returned_overpayment(view)) + (pending or 0)
+    return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
+
+
+def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
+    """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
+    credit -= returned_overpayment(view) if view.order.edits else 0
+    # An operator may have recorded an external capture as "paid elsewhere", but not the payment for an edit.
+    of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
+    external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
+    settled = sum(amount.amount for amount in view.payment.settled.values())
+    credit = max(0, credit - min(settled, external))
+    return prepaid + credit - repaid(view) - unexplained_external_refunds(view, value_paid(view).currency)
+
+
+def refunds_due(view: OrderView) -> Iterator[Money]:
+    """Yield the automatic refunds due once nothing is left to ship: money for cancelled goods or in a wrong currency.
+
+    Unexplained external refunds count toward it. Any other overpayment may be intended, so an operator decides.
+    """
+    payment, placed = view.payment, view.order.placed
+    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
+    if placed is None or not (unshipped or has_credit(view)) or payment.has_open_dispute() or view.order.editing:
+        return
+    for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
+        if currency == placed.total.currency:
+            credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
+            due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit) + unapplied_surcharges(view)
+        else:
+            due = payment.captured_externally(currency) - payment.returned_credit(currency)
+            due -= unexplained_external_refunds(view, currency)
+        due -= sum(
+            share.amount.amount
+            for number, _, share in payment.shares()
+            if share.amount.currency == currency and payment.refunds[number].automatic
+        )
+        if (amount := min(due, payment.most_refundable(currency))) > 0:
+            yield Money(amount=amount, currency=currency)

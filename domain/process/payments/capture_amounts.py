@@ -1,0 +1,179 @@
+"""Calculate how much to charge the customer for each parcel of an order.
+
+The first charge includes the shipping cost and fees of the whole order. Cancelling the remaining parcels later does not
+reduce that charge. Money that the shop has already received, such as a gift card payment, reduces the charges.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+
+from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.order import OrderPlaced
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Money, OrderLine, Units, by_line
+
+
+def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -> Money:
+    """Return the amount to capture for parcel `number`, treating the parcels in `after` as already paid."""
+    paid: Counter[int] = Counter()
+    for other, parcel in view.fulfillments.items():
+        if other in after or view.payment.is_paid(fulfillment_id(view.order_id, other)):
+            paid += units_by_line(parcel)
+    return _less_credit(view, paid, units_by_line(view.fulfillments[number]))
+
+
+def outstanding_value(view: OrderView) -> Money:
+    """Return the value of all units that are neither paid nor cancelled."""
+    paid: Counter[int] = Counter()
+    outstanding: Counter[int] = Counter({units.line: units.quantity for units in view.order.to_plan()})
+    for number, parcel in view.fulfillments.items():
+        if view.payment.is_paid(fulfillment_id(view.order_id, number)):
+            paid += units_by_line(parcel)
+        elif not parcel.stood_down:
+            outstanding += units_by_line(parcel)
+    return _less_credit(view, paid, outstanding)
+
+
+def has_credit(view: OrderView) -> bool:
+    """Return whether the order got money besides its own payment: an external capture, or the payment for an edit."""
+    order = view.order
+    return bool(view.payment.external_captures or (order.edits and any(e.request.paid_by for e in order.edits)))
+
+
+def unused_credit(view: OrderView) -> int:
+    """Return the money that was received ahead of the parcels that it pays for, in minor units."""
+    payment = view.payment
+    if not has_credit(view):
+        return 0
+    value = value_paid(view)
+    amounts = {**payment.captured, **payment.settled}
+    collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
+    credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
+    return max(0, credit - unapplied_surcharges(view) - (value.amount - collected))
+
+
+def unapplied_surcharges(view: OrderView) -> int:
+    """Return the money captured for pending and refused edits, in minor units. It pays for no goods.
+
+    The payment of an edit that a restore has lost does pay for goods, unless it had been refunded by then.
+    """
+    payment, total = view.payment, 0
+    for number, surcharge in payment.surcharges.items():
+        edit, placed = view.order.edits[number - 1], view.order.placed
+        if edit.status == "applied" or surcharge.status != "captured":
+            continue
+        if edit.refusal and edit.refusal.reason == "lost":
+            refunds = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
+            total += sum(refund.amount.amount for refund in refunds if refund.payment == surcharge.reference)
+        elif placed and surcharge.amount.currency == placed.total.currency:
+            total += surcharge.amount.amount
+    return total
+
+
+def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Money:
+    """Return the value of `units`, less the credit that is left once the `paid` units have used it."""
+    value = _incremental_value(view, paid, units)
+    if not (credit := unused_credit(view)):
+        return value
+    recorded = _paid_units(view)
+    credit = max(0, credit - _incremental_value(view, recorded, paid - recorded).amount)
+    return Money(amount=max(0, value.amount - credit), currency=value.currency)
+
+
+def _paid_units(view: OrderView) -> Counter[int]:
+    paid = [p for number, p in view.fulfillments.items() if view.payment.is_paid(fulfillment_id(view.order_id, number))]
+    return sum(map(units_by_line, paid), Counter())
+
+
+def value_paid(view: OrderView) -> Money:
+    """Return the value of the parcels that are paid or settled."""
+    return _incremental_value(view, Counter(), _paid_units(view))
+
+
+def value_not_cancelled(view: OrderView) -> Money:
+    """Return the amount that the gateway collects if everything ships that is not cancelled."""
+    units = Counter({line.number: line.quantity for line in view.order.placed.lines} if view.order.placed else {})
+    for cancelled in view.order.cancelled:
+        units[cancelled.line] -= cancelled.quantity
+    return _incremental_value(view, Counter(), units)
+
+
+def value_ordered(view: OrderView, *, original: bool = False) -> Money:
+    """Return the amount that the gateway would collect for the whole order, before or after its edits if that is more.
+
+    With `original`, return the amount before the edits.
+    """
+    placed = view.order.placed
+    if placed is None:
+        raise ValueError(f"{view.order_id}: there is no such order")
+    versions = [view.order.original or placed, *(() if original else [placed])]
+    amount = max(item.round_down(max(0, item.total.amount - item.settled_elsewhere())) for item in versions)
+    return Money(amount=amount, currency=placed.total.currency)
+
+
+def value_handed_over(view: OrderView, additional: Sequence[Units] = ()) -> Money:
+    """Return the amount due for everything handed over so far, which is the upper limit for captures."""
+    units = by_line(additional)
+    for parcel in view.fulfillments.values():
+        if parcel.handed_over:
+            units += units_by_line(parcel)
+    return _incremental_value(view, Counter(), units)
+
+
+def value_cancelled(view: OrderView, units: Counter[int]) -> Money:
+    """Return how much less the gateway collects if these units are cancelled on top of earlier cancellations."""
+    return _incremental_value(view, _remaining_units(view) - units, units)
+
+
+def value_remaining(view: OrderView) -> Money:
+    """Return `value_not_cancelled` as it will be after the pending line cancellations."""
+    return _incremental_value(view, Counter(), _remaining_units(view))
+
+
+def _remaining_units(view: OrderView) -> Counter[int]:
+    lines = view.order.placed.lines if view.order.placed else ()
+    kept = Counter({line.number: line.quantity for line in lines})
+    for cancelled in (*view.order.cancelled, *view.order.cancelling_units):
+        kept[cancelled.line] -= cancelled.quantity
+    return kept
+
+
+def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[int]) -> Money:
+    """Return the amount that `units` add to the units already captured."""
+    placed = view.order.placed
+    if placed is None:
+        raise ValueError(f"{view.order_id}: there is no such order")
+    amount = _gateway_total(placed, captured + units) - _gateway_total(placed, captured)
+    return Money(amount=amount, currency=placed.total.currency)
+
+
+def units_by_line(parcel: Fulfillment) -> Counter[int]:
+    units: Counter[int] = Counter()
+    for item in parcel.units:
+        units[item.line] += item.quantity
+    return units
+
+
+def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:
+    """Return the total that the gateway collects for these quantities per line.
+
+    The total is rounded down to an increment that the gateway accepts. A later capture collects the difference.
+    """
+    return placed.round_down(max(0, gross_value(placed, units) - placed.settled_elsewhere())) if units else 0
+
+
+def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:
+    """Return the price of these quantities per line with shipping and fees, however it is paid.
+
+    The first n units of a line cost `amount * n // quantity`, so the parcel amounts always add up to the line total.
+    """
+    amount = sum([line.amount * units[line.number] // line.quantity for line in placed.lines])
+    if any(units[line.number] for line in _fee_bearing_lines(placed)):
+        amount += placed.shipping.amount + sum([fee.amount for fee in placed.fees])
+    return amount
+
+
+def _fee_bearing_lines(placed: OrderPlaced) -> Sequence[OrderLine]:
+    """Return the lines whose first unit incurs shipping and fees: the physical lines or, without any, all lines."""
+    return [line for line in placed.lines if not line.digital] or placed.lines

@@ -1,0 +1,246 @@
+"""Calculate and approve refunds, and pay them through the payment gateway.
+
+If a refund fails, its job goes to the dead-letter queue while the order's other jobs continue. An operator then retries
+the refund or records that the customer was refunded another way.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime
+
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import OrderPlaced
+from orderwright.domain.payment.events import NO_KEY
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    external_call,
+    idempotency_key,
+    on_payment,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.events import OutsideRefundApproved
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.capture_amounts import units_by_line
+from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.returns import ReturnCredited
+from orderwright.domain.streams import fulfillment_id, process_stream
+from orderwright.domain.values import Money, Units
+
+
+def approve_refund(  # noqa: PLR0913 - one argument per refund field
+    view: OrderView,
+    *,
+    lines: Sequence[tuple[int, int]] = (),
+    amount: int | None = None,
+    shipping: bool = False,
+    deduction: int = 0,
+    request_digest: str = NO_KEY,
+    already_paid: int = 0,
+    reason: payments.RefundReason,
+    by: str,
+    note: Note,
+    now: datetime,
+) -> Changes:
+    """Approve a refund of `lines` (line number, quantity) and `shipping`, or of an `amount` in minor units.
+
+    If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
+    What the gateway cannot cover becomes money owed to the outside payment. An `amount` applies to the gateway only.
+    `deduction`, such as a return fee, is withheld from the price of the lines and shipping. `already_paid` is what
+    the same request refunded before a restore. If that leaves nothing to refund, there are no events.
+    """
+    placed = require_placed(view)
+    _refuse_if_replaced(view, everything=amount is None and not (lines or shipping))
+    if amount is not None and (lines or shipping):
+        raise CommandRefused(
+            "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
+            field="amount",
+        )
+    if amount is not None and amount % placed.amount_step:
+        step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
+        raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
+    units = _validate_units(view, placed, lines)
+    fee = refundable_shipping(view) if shipping else 0
+    owed = 0
+    if amount is None:
+        at_gateway, elsewhere = refund_limit(view), non_gateway_refunds.refundable(view)
+        amount = price(view, units, fee) - deduction - already_paid if lines or shipping else at_gateway + elsewhere
+        if at_gateway < amount <= at_gateway + elsewhere:
+            amount, owed = at_gateway, amount - at_gateway
+    else:
+        amount -= already_paid
+    if already_paid and amount + owed <= 0:
+        return ()
+    if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
+        limit = Money(amount=refund_limit(view), currency=placed.total.currency)
+        raise CommandRefused(
+            f"cannot refund this amount: the maximum is {format_money(limit)}. Money that the customer already "
+            "got back cannot be refunded again. Money paid for unshipped goods is refunded only when you cancel "
+            "those goods",
+            field="amount",
+        )
+    command = payments.PromiseRefund(
+        amount=Money(amount=amount, currency=placed.total.currency),
+        reason=reason,
+        by=by,
+        note=note,
+        at=now,
+        units=units,
+        shipping=fee,
+        request_digest=request_digest,
+    )
+    if not owed:
+        return on_payment(view, command)
+    remainder = OutsideRefundApproved(
+        amount=Money(amount=owed, currency=placed.total.currency),
+        refund=len(view.payment.refunds) + 1 if amount else 0,
+        units=units,
+        shipping=fee,
+        reason=str(reason),
+        by=by,
+        note=note,
+        at=now,
+    )
+    return (*(on_payment(view, command) if amount else ()), (process_stream(view.order_id), (remainder,)))
+
+
+def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
+    if view.returns.link:
+        raise CommandRefused(
+            "this order is a free replacement and has no payment. To refund the customer, create a return for "
+            "this order. If the parcel was lost or damaged, use `parcels refund` instead. In both cases, the "
+            f"refund comes from the payment of order {decode_id(view.paid_order_id())}"
+        )
+    if everything and view.returns.replaced(view.order_id):
+        raise CommandRefused(
+            "some units were replaced, so a full refund would compensate the customer twice. Specify an "
+            "amount, or select only units that were not replaced. To refund the replaced units, create a "
+            "return for the replacement order"
+        )
+
+
+def refundable_amount(view: OrderView) -> int:
+    """Return the amount of a full refund in minor units, including the part that was paid outside the gateway."""
+    return view.payment.most_refundable() + non_gateway_refunds.refundable(view)
+
+
+def refundable_units(view: OrderView) -> Counter[int]:
+    """Return the quantities that are paid and neither refunded nor replaced, by line number."""
+    paid: Counter[int] = Counter()
+    for number, parcel in view.fulfillments.items():
+        if fulfillment_id(view.order_id, number) in view.payment.captured:
+            paid += units_by_line(parcel)
+    return paid - refunded_units(view) - view.returns.replaced(view.order_id)
+
+
+def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
+    """Return the requested units, checking that they are paid and not yet refunded."""
+    requested: Counter[int] = Counter()
+    for line, quantity in lines:
+        requested[line] += quantity
+    remaining = refundable_units(view)
+    skus = {line.number: line.sku for line in placed.lines}
+    for line, quantity in requested.items():
+        if line not in skus:
+            raise CommandRefused(f"there is no line {line} in this order", field="lines")
+        if quantity > (refundable := remaining[line]):
+            raise CommandRefused(
+                f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund",
+                field="lines",
+            )
+    return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
+
+
+def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved | ReturnCredited]:
+    """Return each refund once, unless it was withdrawn entirely. A refund may have a gateway and an outside part."""
+    kept = {number: refund for number, refund in view.payment.refunds.items() if refund.kept()}
+    fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
+    return [
+        *kept.values(),
+        *fully_deducted,
+        *(part for part in view.process.outside_refunds if part.refund not in kept),
+    ]
+
+
+def refunded_units(view: OrderView) -> Counter[int]:
+    """Return the refunded quantities by line number."""
+    units: Counter[int] = Counter()
+    for refund in _approved(view):
+        for item in refund.units:
+            units[item.line] += item.quantity
+    return units
+
+
+def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
+    """Return the refund for the units and shipping. Rounding the running total makes partial refunds add up exactly."""
+    placed = require_placed(view)
+
+    def total(quantities: Counter[int], fee: int) -> int:
+        goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
+        return placed.round_down(goods + fee + _refunded_shipping(view))
+
+    before = refunded_units(view)
+    return total(before + Counter({item.line: item.quantity for item in units}), shipping) - total(before, 0)
+
+
+def _refunded_shipping(view: OrderView) -> int:
+    return sum([refund.shipping for refund in _approved(view)])
+
+
+def refundable_shipping(view: OrderView) -> int:
+    """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
+    refundable = require_placed(view).shipping.amount - _refunded_shipping(view)
+    if not refundable:
+        raise CommandRefused(
+            "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"
+        )
+    return refundable
+
+
+def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    number, parcel, share = view.payment.share_of(key.ordinal)
+    receipt, pending = view.payment.receipts[parcel], view.payment.open
+    if not pending and share.state != "owed" and view.payment.replaced_refunds(share.amount.currency)[number]:
+        return StepResult(
+            failed=f"a lost dispute or a refund made at the provider counts toward refund {number}: settle or withdraw it"
+        )
+    changes = on_payment(view, payments.StartRefund(ordinal=key.ordinal, at=context.now))
+    if share.state == "bounced":
+        return StepResult(
+            changes=changes,
+            failed=f"the refund failed after it was issued ({share.code}): the customer is still owed the money",
+        )
+    request = outside.RefundPayment(
+        key=idempotency_key(changes, pending.key if pending else None),
+        authorization=receipt.authorization,
+        capture=receipt.capture,
+        amount=share.amount,
+        request_digest=view.payment.refunds[number].request_digest,
+    )
+    return external_call(changes, request, pending.started_at if pending else None, context)
+
+
+def conclude_refund(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.PaymentRefunded(reference=reference, amount=amount):
+            record = payments.RecordRefunded(reference=reference, amount=amount, at=context.now)
+            return StepResult(changes=on_payment(view, record))
+        case outside.Pending(reference=reference):
+            pending = payments.RecordRefundPending(reference=reference, at=context.now)
+            return StepResult(changes=on_payment(view, pending))
+        case outside.Refused(code=code):
+            rejected = payments.RecordRefundRefused(code=code, at=context.now)
+            changes = on_payment(view, rejected) + request_sync(view, "refund rejected", context)
+            return StepResult(changes=changes, failed=f"the gateway rejected the refund ({code})")
+        case _:
+            raise unexpected_response(key, response)

@@ -1,0 +1,383 @@
+"""The steps that assess an order's fraud risk and that authorize, capture and void its payment.
+
+The payment steps record an event before they call the payment gateway. On a retry, the worker first asks the gateway
+for the result of the earlier call. The gateway rejects an amount of zero, so the steps skip the call for that amount.
+"""
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from msgspec.structs import asdict
+
+from orderwright.domain import order as orders
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
+from orderwright.domain.order.events import HOLD_RULE_ACTOR
+from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
+from orderwright.domain.payment.provider_comparison import captures_and_voids
+from orderwright.domain.payment.state import AMOUNT_MISMATCH
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    external_call,
+    idempotency_key,
+    on_order,
+    on_payment,
+    require_placed,
+    unexpected_response,
+    with_hold,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.custom_steps import steps as custom_steps
+from orderwright.domain.process.payments.balance import refunds_due
+from orderwright.domain.process.payments.capture_amounts import (
+    outstanding_value,
+    parcel_value,
+    value_handed_over,
+    value_ordered,
+)
+from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
+from orderwright.domain.streams import fulfillment_id, payment_stream
+from orderwright.domain.values import Money
+
+
+def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    placed = require_placed(view)
+    request = outside.AssessRisk(
+        key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
+        order_id=key.order_id,
+        person=placed.person,
+        total=placed.total,
+        country=placed.country,
+    )
+    if context.policy.has_custom_steps:
+        request = outside.AssessAndPlan(**asdict(request), subject=custom_steps.current_subject(view))
+    return StepResult(request=request)
+
+
+def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.RiskVerdict):
+        raise unexpected_response(key, response)
+    if key.ordinal != view.order.changes + 1:
+        return StepResult()  # stale result: the address or the goods have changed
+    command = orders.RecordRisk(
+        decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
+    )
+    holds = [] if response.decision == "reject" else _new_rule_holds(view, context)
+    if any((hold.name or HoldReason.BUSINESS_RULE) in view.order.holds for hold in holds):
+        return StepResult()  # an operator has just placed such a hold; this step runs again after its release
+    changes, reason = on_order(view, command), HoldReason.BUSINESS_RULE
+    for hold in holds:
+        held = after(view, changes)
+        name = hold.name or generated_name(held.order, reason)
+        changes += on_order(
+            held, PlaceHold(reason=reason, note=hold.reason, by=HOLD_RULE_ACTOR, at=context.now, name=name)
+        )
+    if changes and isinstance(response, outside.VerdictAndPlan):
+        changes += custom_steps.plan(after(view, changes), response.steps, context)
+    return StepResult(changes=changes)
+
+
+def _new_rule_holds(view: OrderView, context: Context) -> list[RuleHold]:
+    """Return the holds that the shop's rule requests, except those that it has placed on the order before."""
+    order, rule = view.order, context.policy.hold_rule
+    if rule is None or order.risk is not None or order.is_ending() or not view.has_unshipped_goods():
+        return []
+    earlier = rule_holds(order)
+    return [hold for hold in rule(order) if hold not in earlier]
+
+
+def _pending_since(view: OrderView) -> datetime | None:
+    return view.payment.open.started_at if view.payment.open else None
+
+
+def _open_key(view: OrderView) -> str | None:
+    return view.payment.open.key if view.payment.open else None
+
+
+def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    placed, pending = require_placed(view), view.payment.open
+    due = first_authorization_due(view, context.policy) if view.order.former_tokens and not pending else None
+    if due and context.now < due and view.order.to_plan():  # queued for a checkout token that was then replaced
+        return StepResult(again_after=due - context.now)
+    amount = pending.amount if pending and pending.amount else outstanding_value(view)
+    if ended_unseen(view, context.policy):
+        amount = value_ordered(view, original=True)
+    token = pending.token if pending else view.order.payment_token
+    command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)
+    if amount.amount == 0:
+        zero_authorization = payments.RecordAuthorized(
+            reference="", amount=amount, expires_at=context.now, at=context.now
+        )
+        return StepResult(changes=on_payment(view, command, zero_authorization))
+    changes = on_payment(view, command)
+    request = outside.AuthorizePayment(
+        key=idempotency_key(changes, _open_key(view)),
+        order_id=key.order_id,
+        amount=amount,
+        token=token or placed.payment_token,
+    )
+    return external_call(changes, request, _pending_since(view), context)
+
+
+def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    now = context.now
+    match response:
+        case outside.PaymentAuthorized():
+            command = payments.RecordAuthorized(
+                reference=response.reference,
+                amount=response.amount,
+                expires_at=response.expires_at,
+                at=now,
+                one_capture=response.one_capture or context.policy.one_capture,
+                one_use=response.one_use,
+            )
+            changes, needs_sync = on_payment(view, command), response.needs_sync
+        case outside.PaymentCaptured():
+            changes = _record_prepayment(view, response, context)
+            needs_sync = response.needs_sync
+        case outside.PaymentDeclined(code=code, hard=hard):
+            changes = on_payment(view, payments.RecordDeclined(code=code, hard=hard, at=now))
+            if changes and _can_hold(view):
+                changes += _after_decline(view, response, context)
+            needs_sync = response.available is not None
+        case _:
+            raise unexpected_response(key, response)
+    if changes and needs_sync:
+        changes += request_sync(view, "the checkout payment differs", context)
+    return StepResult(changes=changes)
+
+
+def _can_hold(view: OrderView) -> bool:
+    return not view.order.is_ending() and bool(view.order.to_plan() or view.order.assignments)
+
+
+def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, context: Context) -> Changes:
+    """Accept a payment that the checkout captured. If it does not match the order, count it and hold the order."""
+    pending, reference, amount, now = view.payment.open, response.reference, response.amount, context.now
+    if pending is None or pending.operation != "authorize":
+        return ()
+    total = value_ordered(view)
+    if pending.is_covered_by(amount) and amount.amount <= total.amount and not view.payment.captured_on(reference):
+        prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
+        return on_payment(view, prepaid)
+    code = AMOUNT_MISMATCH if amount.currency == total.currency else "currency_mismatch"
+    events = list(payments.decide(payments.RecordDeclined(code=code, hard=False, at=now), view.payment))
+    state = outside.PaymentState(reference=reference, captured=amount, capturable=0)
+    events += captures_and_voids(view.order_id, payments.DECIDER.fold(events, view.payment), state, now)
+    changes: Changes = ((payment_stream(view.order_id), tuple(events)),)
+    if not _can_hold(view):
+        return changes
+    due = outstanding_value(extend(view, payment_stream(view.order_id), events))
+    note = f"{code}: {format_money(amount)} captured, {format_money(total)} ordered, {format_money(due)} still to pay"
+    reason = HoldReason.AWAITING_PAYMENT if due.amount else HoldReason.PAYMENT_REVIEW
+    return changes + on_order(view, PlaceHold(reason=reason, note=note, by="payment", at=now))
+
+
+def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
+    if view.payment.authorized is None:
+        return response.hard
+    return context.policy.cancel_unpaid and view.payment.one_use and not _has_unpaid_shipment(view)
+
+
+def _has_unpaid_shipment(view: OrderView) -> bool:
+    return any(
+        parcel.handed_over and not view.payment.is_paid(fulfillment_id(view.order_id, number))
+        for number, parcel in view.fulfillments.items()
+    )
+
+
+def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: Context) -> Changes:
+    """Cancel the order or put it on hold after a declined authorization.
+
+    A hard decline cancels only if it was the first authorization; a customer who has been waiting for goods can supply
+    another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid,
+    or if the customer completed a checkout that gave no verifiable payment.
+    """
+    note, now = f"payment declined ({response.code})", context.now
+    if response.available is not None:
+        note += f": {format_money(response.available)} authorized, {format_money(outstanding_value(view))} to pay"
+    if _should_cancel(view, response, context):
+        return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
+    is_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
+    until = None if is_completed or _has_unpaid_shipment(view) else now + context.policy.payment_answer
+    return on_order(
+        view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
+    )
+
+
+def expires_too_soon(view: OrderView, context: Context) -> bool:
+    """Return whether the authorization would be unusable by the time a parcel shipped now is captured.
+
+    With a single-capture gateway, it is unusable after the first capture.
+    """
+    payment = view.payment
+    if payment.taken:
+        return False
+    if payment.remainder() > 0 and payment.drawn_on and (payment.one_capture or context.policy.one_capture):
+        return True
+    deadline = payment.last_call(context.policy.authorization_margin)
+    return deadline is not None and context.now >= deadline
+
+
+def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    pending = view.payment.open
+    if pending and pending.amount:
+        amount, other_shares, last = pending.amount, pending.along, pending.last
+    else:
+        parcel_amount = parcel_value(view, key.part)
+        other_shares = _combined_shares(view, key.part, parcel_amount)
+        amount, last = _sum(parcel_amount, other_shares), _is_final_capture(view, key.part, other_shares)
+    command = payments.StartCapture(
+        fulfillment_id=parcel_id,
+        amount=amount,
+        allowance=_capture_allowance(view),
+        at=context.now,
+        last=last,
+        along=other_shares,
+    )
+    if amount.amount == 0 or view.payment.taken:
+        reference = view.payment.taken if amount.amount else ""
+        record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=context.now)
+        return StepResult(changes=on_payment(view, command, record))
+    changes = on_payment(view, command)
+    request = outside.CapturePayment(
+        key=idempotency_key(changes, _open_key(view)),
+        authorization=view.payment.reference or "",
+        amount=amount,
+        last=last,
+    )
+    return external_call(changes, request, _pending_since(view), context)
+
+
+def _capture_allowance(view: OrderView) -> Money:
+    """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
+    refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
+    allowance = value_handed_over(view) + refunded if refunded else value_handed_over(view)
+    if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
+        return Money(amount=max(allowance.amount, view.payment.captured_total()), currency=allowance.currency)
+    return allowance
+
+
+def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:
+    """Return the other shipped parcels to include when only one capture is allowed, up to the authorized amount.
+
+    Free parcels are omitted because they never reach the gateway.
+    """
+    payment = view.payment
+    if not payment.one_capture or payment.taken or amount.amount == 0:
+        return ()
+    shares: list[payments.ParcelShare] = []
+    total, included = amount.amount, [number]
+    for other in to_capture(view):
+        share = parcel_value(view, other, after=included) if other != number else None
+        if share and share.amount and total + share.amount <= payment.remainder():
+            shares.append(payments.ParcelShare(fulfillment_id=fulfillment_id(view.order_id, other), amount=share))
+            total += share.amount
+            included.append(other)
+    return tuple(shares)
+
+
+def _sum(amount: Money, other_shares: Sequence[payments.ParcelShare]) -> Money:
+    return Money(amount=amount.amount + sum([share.amount.amount for share in other_shares]), currency=amount.currency)
+
+
+def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payments.ParcelShare]) -> bool:
+    """Return whether everything outside this capture is paid, cancelled or written off."""
+    included = {fulfillment_id(view.order_id, number), *(share.fulfillment_id for share in other_shares)}
+    others = [parcel for parcel in view.order.assignments if parcel.fulfillment_id not in included]
+    return not view.order.to_plan() and all(view.payment.is_paid(parcel.fulfillment_id) for parcel in others)
+
+
+def conclude_capture(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    parcel_id, now = fulfillment_id(key.order_id, key.part), context.now
+    match response:
+        case outside.PaymentCaptured(reference=reference, amount=amount):
+            record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=now)
+            if view.payment.open and view.payment.one_capture and any(p.picking for p in view.fulfillments.values()):
+                # The capture released the money for a parcel that can leave at any moment.
+                return StepResult(changes=on_payment(view, record, payments.RecordExpiring(at=now)))
+            return StepResult(changes=on_payment(view, record))
+        case outside.Refused(code=code):
+            rejected = payments.RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=now)
+            note = f"capture refused ({code}){_expiry_note(view, now)}"
+            hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now)
+            changes = with_hold(view, on_payment(view, rejected), hold)
+            return StepResult(changes=changes + request_sync(view, "capture rejected", context))
+        case _:
+            raise unexpected_response(key, response)
+
+
+def _expiry_note(view: OrderView, now: datetime) -> str:
+    """Return a note for the operator if the authorization has expired, because retrying the capture cannot succeed."""
+    expires_at = view.payment.expires_at
+    if expires_at is None or now < expires_at:
+        return ""
+    return (
+        f": the authorization expired at {expires_at:%Y-%m-%d %H:%M} UTC and the goods have shipped; "
+        "collect the payment another way"
+    )
+
+
+def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Return what the order does not need: a prepayment, the remainder of its authorization, or an unused payment."""
+    payment = view.payment
+    if key.part == REFUND_APPROVAL:
+        return StepResult(changes=_approve_due_refunds(view, context))
+    if payment.prepaid_remainder():
+        # The same job continues if an unused payment is to be voided next.
+        return StepResult(changes=_refund_unshipped(view, context), again_after=timedelta(0))
+    start = payments.StartVoid(order_id=key.order_id, at=context.now)
+    single_capture = payment.one_capture or context.policy.one_capture
+    if single_capture and payment.drawn_on and payment.remainder() and payment.open is None:
+        return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
+    changes = on_payment(view, start)
+    target = payment.reference or ""
+    if not payment.remainder():
+        target = payment.open.token if payment.open else payment.unused[0].token
+    request = outside.VoidPayment(key=idempotency_key(changes, _open_key(view)), authorization=target)
+    return external_call(changes, request, _pending_since(view), context)
+
+
+def _refund_unshipped(view: OrderView, context: Context) -> Changes:
+    """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is recorded as parcel 0."""
+    remainder = Money(amount=view.payment.remainder(), currency=require_placed(view).total.currency)
+    placeholder_id = fulfillment_id(view.order_id, 0)
+    captured = payments.StartCapture(
+        fulfillment_id=placeholder_id,
+        amount=remainder,
+        allowance=view.payment.authorized or remainder,
+        at=context.now,
+    )
+    record = payments.RecordCaptured(
+        fulfillment_id=placeholder_id, reference=view.payment.taken, amount=remainder, at=context.now
+    )
+    stream, events = payment_stream(view.order_id), payments.DECIDER.decide_all([captured, record], view.payment)
+    return ((stream, tuple(events)), *_approve_due_refunds(extend(view, stream, events), context))
+
+
+def _approve_due_refunds(view: OrderView, context: Context) -> Changes:
+    reason = payments.RefundReason.NOT_SENT
+    refunds = [
+        payments.PromiseRefund(amount=amount, reason=reason, by="payment", note="", at=context.now)
+        for amount in refunds_due(view)
+    ]
+    return on_payment(view, *refunds)
+
+
+def conclude_void(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.PaymentVoided(reference=reference):
+            return StepResult(changes=on_payment(view, payments.RecordVoided(reference=reference, at=context.now)))
+        case outside.Refused(code=code):
+            changes = on_payment(view, payments.RecordVoidRefused(code=code, at=context.now))
+            return StepResult(changes=changes + request_sync(view, "void rejected", context))
+        case _:
+            raise unexpected_response(key, response)

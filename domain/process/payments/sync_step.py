@@ -1,0 +1,130 @@
+"""The step that fetches the current status of an order's payments from the payment provider.
+
+This module also decides which other steps must wait for that status. If Orderwright records a change to the payment
+while the request is in progress, the provider's response may be outdated. The worker then discards the response and
+fetches the status again.
+"""
+
+from collections.abc import Mapping
+from datetime import timedelta
+
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Poison
+from orderwright.domain.order.events import EditRefused
+from orderwright.domain.payment.surcharge import ALREADY_USED
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    on_payment,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments.sync import compare
+from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, ended_unseen, sync_ordinal
+from orderwright.domain.streams import order_stream
+
+MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
+"""If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""
+MAX_SYNC_AGE = timedelta(hours=1)
+
+
+def begin_sync(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    if not context.policy.sync_payments:  # turned off since the request
+        return StepResult(changes=compare(view, {}, context.now))
+    return StepResult(request=outside.ReadPayments(order_id=key.order_id, references=_references(view, context)))
+
+
+def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.PaymentStates):
+        raise unexpected_response(key, response)
+    if key.ordinal != sync_ordinal(view):
+        return StepResult()
+    current = view.payment.reference
+    if view.payment.holds_money() and view.has_unshipped_goods() and current not in response.states:
+        raise Poison(
+            f"the payment provider has no payment {current} for this order: check the account and its mode "
+            "(test or live)"
+        )
+    changes: Changes = compare(view, response.states, context.now)
+    return StepResult(changes=changes + _refuse_used_payment(after(view, changes), response.states, context))
+
+
+def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:
+    """Refuse an edit whose token names a payment of the order, as a Checkout Session and its PaymentIntent both do."""
+    edit = view.order.editing
+    if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
+        return ()
+    own = [states[token].reference for token in view.order.payment_tokens() if token in states]
+    if states[edit.token].reference not in {*own, *view.payment.references()} or edits.next_action(view) != "charge":
+        return ()
+    refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
+    return ((order_stream(view.order_id), (refused,)),)
+
+
+def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
+    """Request a sync, if the gateway supports it."""
+    if not context.policy.sync_payments:
+        return ()
+    return on_payment(view, payments.RequestSync(reason=reason, at=context.now))
+
+
+def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
+    """Return a sync request if the job must not start without the provider's current state, otherwise None."""
+    if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
+        return None
+    if key.step is Step.SHIP:
+        return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
+    holds = view.order.holds_placed
+    reason = f"before {key.step} {key.part}/{key.ordinal}" + (f", after hold {holds}" if holds else "")
+    requested_at = view.payment.sync_requests.get(reason)
+    if requested_at is not None and context.now - requested_at < MAX_SYNC_AGE:
+        return None
+    return StepResult(changes=request_sync(view, reason, context))
+
+
+def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
+    order, payment = view.order, view.payment
+    match key.step:
+        case Step.HAND_OVER | Step.PICK:
+            return _has_waited(view, context)
+        case Step.ALLOCATE:  # the first allocation delivers the digital lines
+            has_digital = any(line.digital for line in require_placed(view).lines)
+            return not order.plans and has_digital and _has_waited(view, context)
+        case Step.SHIP:
+            since = view.fulfillments[key.part].picking_since or context.now
+            return not payment.sync_requested and context.now - max(since, payment.synced_at or since) >= LIST_RECHECK
+        case Step.AUTHORIZE:
+            return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
+        case Step.EXPIRE:
+            return key.part != AUTHORIZATION and payment.declined is not None
+        case Step.VOID:
+            return bool(order.cancelled) and payment.remainder() > 0
+        case Step.CLOSE:
+            return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
+        case Step.SURCHARGE:
+            return key.ordinal == 1  # the amount depends on the money held
+        case _:
+            return False
+
+
+def _has_waited(view: OrderView, context: Context) -> bool:
+    order, authorized_at = view.order, view.payment.authorized_at or context.now
+    if order.holds_placed or order.plans > 1 or require_placed(view).not_before:
+        return True
+    return context.now - authorized_at > MAX_AUTHORIZATION_AGE
+
+
+def _references(view: OrderView, context: Context) -> tuple[str, ...]:
+    """Return every payment that the order has used, and the checkout payments that it or its edits were given."""
+    tokens = [token for token in view.order.payment_tokens() if token.startswith(context.policy.paid_before)]
+    failed = [item.reference for item in view.payment.surcharges.values() if item.status == "failed" and item.reference]
+    return tuple(
+        dict.fromkeys([*view.payment.references(), *tokens, *failed, *edits.checkout_tokens(view, context.policy)])
+    )

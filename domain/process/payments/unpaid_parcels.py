@@ -1,0 +1,61 @@
+"""Let an operator resolve a parcel that was shipped but not paid for.
+
+This happens when the gateway rejects the capture or the payment authorization expires. The operator has three options:
+request a new authorization, record that the customer paid another way, or write off the amount.
+"""
+
+from datetime import datetime
+
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import HoldReason, ReleaseHold
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.context import Changes, on_order, on_payment
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.payments.capture_amounts import parcel_value
+from orderwright.domain.streams import fulfillment_id
+
+_NO_UNPAID_PARCELS = "there is nothing to collect: the order has no shipped parcel with a failed payment"
+
+
+def unpaid_parcel_numbers(view: OrderView) -> list[int]:
+    """Return the numbers of the shipped parcels whose payment failed."""
+    payment = view.payment
+    return [
+        number
+        for number, parcel in sorted(view.fulfillments.items())
+        if (key := fulfillment_id(view.order_id, number)) in payment.capture_failed
+        or (payment.can_collect_nothing() and parcel.handed_over and not payment.is_paid(key))
+    ]
+
+
+def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
+    """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
+    changes = on_payment(view, payments.AskAgain(at=now, always=bool(view.order.closed and view.payment.declined)))
+    if not unpaid_parcel_numbers(view):
+        raise CommandRefused(_NO_UNPAID_PARCELS)
+    return changes + _release_payment_hold(view, by, note, now)
+
+
+def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, now: datetime) -> Changes:
+    """Mark the unpaid parcels as paid elsewhere or written off. Raises `CommandRefused` if no payment failed."""
+    if not unpaid_parcel_numbers(view) and not view.payment.settled:
+        raise CommandRefused(_NO_UNPAID_PARCELS)
+    changes: Changes = ()
+    for number in unpaid_parcel_numbers(view):
+        settled = payments.SettleParcel(
+            fulfillment_id=fulfillment_id(view.order_id, number),
+            amount=parcel_value(view, number),
+            how=how,
+            by=by,
+            note=note,
+            at=now,
+        )
+        for stream, events in on_payment(view, settled):
+            view = extend(view, stream, events)  # type: ignore[arg-type]
+            changes += ((stream, events),)
+    return changes + _release_payment_hold(view, by, note, now)
+
+
+def _release_payment_hold(view: OrderView, by: str, note: Note, now: datetime) -> Changes:
+    return on_order(view, ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by=by, at=now))

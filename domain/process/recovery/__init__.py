@@ -1,0 +1,28 @@
+"""The step that compares an order with its providers after a database restore or failover.
+
+The database may have lost events about calls that the providers executed. Their idempotency keys may have expired, so
+repeating a call is not safe. Before any other step runs, this step looks up the keys that the order would have used:
+
+1. It records each call that fits the order's state, with the events that the call would have produced.
+2. It records any other capture or refund as made at the provider, and reserves its key.
+3. It holds the order if something remains unexplained, such as a void, which suggests a lost cancellation.
+
+An order with no lost calls is held only if an operator has confirmed the restore and no provider can tell what
+happened. A failover that lost nothing therefore holds no order.
+"""
+
+from orderwright.domain.process.recovery.check import conclude_recover, record_lost_calls, stock_to_record
+from orderwright.domain.process.recovery.guard import look_up_first, recover_first, stock_to_dispatch
+from orderwright.domain.process.recovery.request import begin_recover, lookup_request, unrecorded
+
+__all__ = [
+    "begin_recover",
+    "conclude_recover",
+    "look_up_first",
+    "lookup_request",
+    "record_lost_calls",
+    "recover_first",
+    "stock_to_dispatch",
+    "stock_to_record",
+    "unrecorded",
+]

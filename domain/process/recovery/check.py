@@ -1,0 +1,210 @@
+"""Apply the providers' response to a recovery check, and decide whether the order needs an operator."""
+
+from collections.abc import Iterator, Sequence
+
+from orderwright.domain import outside
+from orderwright.domain.errors import Poison
+from orderwright.domain.order import HoldReason, PlaceHold, Service
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    on_order,
+    parcel_stock,
+    require_placed,
+    unexpected_response,
+)
+from orderwright.domain.process.core.events import RecoveryChecked
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
+from orderwright.domain.process.core.pending_calls import awaited
+from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.payments.capture_amounts import outstanding_value
+from orderwright.domain.process.recovery import money, surcharges
+from orderwright.domain.process.recovery.draft import Call, Draft
+from orderwright.domain.process.recovery.goods import (
+    leave_unrecorded,
+    plan_for_a_report,
+    record_charged_surplus,
+    record_goods,
+)
+from orderwright.domain.process.recovery.request import unrecorded
+from orderwright.domain.process.scheduling import release_date
+from orderwright.domain.process.stock.allocation import backordered_stock
+from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
+
+SERVICE_NAMES = {"payment": "payment gateway", "carrier": "carrier", "warehouse": "warehouse service"}
+_SIGNS_OF_A_CHANGE = (
+    outside.PaymentVoided,
+    outside.PaymentRefunded,
+    outside.LabelRefunded,
+    outside.PickStoodDown,
+    outside.Refused,
+)
+"""Results that precede or follow a cancellation, a hold or an address change, which no provider can report."""
+
+
+def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.LostCalls):
+        raise unexpected_response(key, response)
+    if key.ordinal != view.process.recovery.checks + 1:
+        return StepResult()  # `orderwright recover` has checked the order in the meantime
+    if response.unverifiable and not (context.restore and context.restore.confirmed):
+        raise Poison(
+            f"the database was restored or unavailable for so long that the {_describe(response.unverifiable[0])} "
+            "no longer reports its requests: run `orderwright recover`"
+        )
+    return StepResult(changes=record_lost_calls(view, response, context))
+
+
+def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Sequence[Warehouse]) -> set[str]:
+    """Return the stock streams that `record_lost_calls` needs."""
+    may_plan = response.unverifiable or response.manual_labels or require_placed(view).service is Service.PICK_UP
+    if not (response.calls or response.shipped or may_plan):
+        return set()
+    if not view.has_unshipped_goods():
+        return set().union(*(parcel_stock(view, n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
+    skus = {line.sku for line in require_placed(view).lines if not line.digital}
+    streams = {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
+    return streams.union(backordered_stock(view), *(parcel_stock(view, number) for number in view.fulfillments))
+
+
+def record_lost_calls(
+    view: OrderView, response: outside.LostCalls, context: Context, *, erased: bool = False
+) -> Changes:
+    """Return the events of the check. `erased` means that the customer was erased after the backup."""
+    captures = [call.key for call in response.calls if isinstance(call.answer, outside.PaymentCaptured)]
+    keys = unrecorded(view, [call.key for call in response.calls], captures)
+    calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]
+    pending = {*awaited(view), *(item.open_key for item in view.payment.surcharges.values() if item.open)}
+    lost = [call for call in calls if call.key not in pending]
+    confirmed = context.restore is not None and context.restore.confirmed
+    draft = Draft(view, context, calls if lost or confirmed else [])  # otherwise a pending call's own job finishes it
+    found = [call.describe() for call in draft.calls]
+    found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
+    draft, refunds = _record(draft, response)
+    is_suspect = bool(lost) or (
+        confirmed and context.restore is not None and context.restore.follows(require_placed(view))
+    )
+    if is_suspect:
+        draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
+        unverifiable = list(_unverifiable(draft.view, response, context))
+        is_repeated_check = HoldReason.RECOVERY in view.order.holds
+        is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, context)
+        may_have_shipped = unverifiable or view.process.recovery.shipped
+        if may_have_shipped and is_ready and (plan := plan_for_a_report(draft.view, context)):
+            draft.doubts += view.process.recovery.doubts if is_repeated_check else ()
+            draft.apply(plan)
+        draft.doubts += unverifiable
+    unconfirmed = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
+    if unconfirmed:
+        draft.doubts.append("an approved refund may already have been paid")
+    if draft.view.order.cancelling and draft.shipped:
+        order = draft.view.order
+        unconfirmed.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))
+    return _finish(draft, response, found, unconfirmed)
+
+
+def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
+    """Record the calls. Also return the refunds that the backup does not explain."""
+    was_edited = surcharges.record_lost_edits(draft)
+    if money.belongs_to_another_order(draft):
+        money.reserve_all_keys(draft)
+        draft.doubts.append(
+            "the gateway has a different payment for this order ID; if that was another order, cancel this one and "
+            "submit it under a new ID"
+        )
+        return draft, []
+    money.record_first_authorization(draft)
+    surcharges.record_surcharges(draft)
+    if was_edited or draft.view.order.editing:
+        leave_unrecorded(draft, response)
+    else:
+        draft = record_goods(record_charged_surplus(draft), response)
+    money.record_payments(draft)
+    refunds = money.record_refunds(draft, response.restored_at)
+    money.record_states(draft, response.states)
+    return draft, refunds
+
+
+def _signs_of_a_change(view: OrderView, lost: Sequence[Call], *, erased: bool) -> Iterator[str]:
+    """Yield the evidence that a person changed the order after the backup."""
+    if _can_repeat_a_call(view) and any(isinstance(call.answer, _SIGNS_OF_A_CHANGE) for call in lost):
+        yield "the order may have been cancelled, held or changed after the backup"
+    if erased and view.has_unshipped_goods():
+        yield "the customer was erased after the backup, so the order had been shipped or cancelled"
+
+
+def _unverifiable(view: OrderView, response: outside.LostCalls, context: Context) -> Iterator[str]:
+    """Yield why the lack of evidence does not show that the order's remaining steps are still to be done."""
+    may_have_shipped = view.has_unshipped_goods() and _was_ready_to_ship(view, context)
+    for service in response.unverifiable:
+        if _can_repeat_a_call(view) if service == "payment" else may_have_shipped:
+            yield f"the {_describe(service)} no longer reports its requests since the backup"
+    if may_have_shipped and _ships_without_evidence(view, response, context):
+        yield "staff may have shipped the goods after the backup, which no provider would show"
+
+
+def _describe(service: str) -> str:
+    return SERVICE_NAMES.get(service) or f"service of warehouse {service.partition(':')[2]}"
+
+
+def _can_repeat_a_call(view: OrderView) -> bool:
+    """Return whether the order still has goods to ship or money to capture."""
+    return view.has_unshipped_goods() or (outstanding_value(view).amount > 0 and not view.payment.taken)
+
+
+def _was_ready_to_ship(view: OrderView, context: Context) -> bool:
+    due = release_date(view)
+    is_paid_for = view.payment.authorized is not None or not outstanding_value(view).amount
+    return is_paid_for and not (due and context.now < due)
+
+
+def _ships_without_evidence(view: OrderView, response: outside.LostCalls, context: Context) -> bool:
+    """Return whether staff can ship the goods with neither a capture nor a new label following."""
+    placed, payment = require_placed(view), view.payment
+    parcels = [parcel for parcel in view.fulfillments.values() if not (parcel.handed_over or parcel.stood_down)]
+    is_pickup = placed.service is Service.PICK_UP and not any(parcel.pick for parcel in parcels)
+    setups = [WarehouseSetup.of(parcel.created) for parcel in parcels if parcel.created]
+    if view.order.to_plan():
+        setups += [context.policy.setup_of(warehouse.id) for warehouse in context.warehouses]
+    by_staff = [setup for setup in setups if setup.sender == "person"]
+    if not (is_pickup or by_staff):
+        return False
+    # With a single capture, the order waits for its last parcel before it captures.
+    defers_capture = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
+    if outstanding_value(view).amount and not (payment.taken or defers_capture):
+        return False
+    needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
+    may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
+    return needs_no_label or response.manual_labels or may_have_label
+
+
+def _unsent_refunds(view: OrderView) -> Iterator[LocalJobKey]:
+    for _, parcel, share in view.payment.shares():
+        if share.is_unsent():
+            yield Step.REFUND, fulfillment_number(parcel), share.ordinal
+
+
+def _finish(
+    draft: Draft, response: outside.LostCalls, found: Sequence[str], unconfirmed: Sequence[LocalJobKey]
+) -> Changes:
+    """Add the event that ends the check, and the hold if there are doubts about goods or a capture."""
+    view, now = draft.view, draft.context.now
+    doubts = [*draft.doubts, f"the providers show: {', '.join(found)}"] if draft.doubts and found else draft.doubts
+    earlier = view.process.recovery.doubts if HoldReason.RECOVERY in view.order.holds else ()
+    checked = RecoveryChecked(
+        restored_at=response.restored_at,
+        at=now,
+        found=tuple(found),
+        doubts=tuple(dict.fromkeys([*earlier, *doubts])),
+        unconfirmed=tuple(unconfirmed),
+        unrecorded=tuple(draft.unrecorded),
+        shipped=tuple(draft.shipped),
+    )
+    draft.apply(((process_stream(view.order_id), (checked,)),))
+    if doubts and not view.order.is_ending() and _can_repeat_a_call(view):
+        draft.apply(
+            on_order(view, PlaceHold(reason=HoldReason.RECOVERY, note="; ".join(doubts), by="recovery", at=now))
+        )
+    return tuple(draft.changes)

@@ -1,0 +1,125 @@
+"""The working state of a recovery check: the order so far, and the lost calls that are not yet recorded."""
+
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from orderwright.domain import outside
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import HoldPlaced
+from orderwright.domain.payment.surcharge import edit_of
+from orderwright.domain.process.core.context import Changes, Context, StreamEvent
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.streams import order_id_of, parcel_of_key
+
+_STEPS = {
+    "auth": Step.AUTHORIZE,
+    "capture": Step.CAPTURE,
+    "void": Step.VOID,
+    "refund": Step.REFUND,
+    "label": Step.LABEL,
+    "label-refund": Step.REFUND_LABEL,
+    "pick": Step.PICK,
+    "stand-down": Step.STAND_DOWN,
+    "scan": Step.HAND_OVER,
+    "return": Step.RETURN_LABEL,
+}
+_SURCHARGE_CALLS = ("auth", "capture", "void")
+
+
+class Call(NamedTuple):
+    """A lost call, with the job that made it. `subject` is the order or parcel ID at the start of its key."""
+
+    job: JobKey
+    subject: str
+    lost: outside.LostCall
+
+    @classmethod
+    def of(cls, order_id: str, lost: outside.LostCall) -> "Call":
+        """Parse the call's idempotency key."""
+        subject, kind, ordinal, *_ = lost.key.split(":")
+        if edit := edit_of(lost):
+            return cls(JobKey(order_id, Step.SURCHARGE, edit, _SURCHARGE_CALLS.index(ordinal) + 1), subject, lost)
+        return cls(JobKey(order_id, _STEPS[kind], parcel_of_key(lost.key), int(ordinal)), subject, lost)
+
+    @property
+    def key(self) -> str:
+        return self.lost.key
+
+    @property
+    def answer(self) -> outside.Answer:
+        return self.lost.answer
+
+    def describe(self) -> str:  # noqa: PLR0911 - one case per result
+        """Return what the provider did, for an operator."""
+        parcel = f"parcel {self.job.part}"
+        match self.answer:
+            case outside.PaymentCaptured(amount=amount, reference=reference) if self.job.step is Step.SURCHARGE:
+                return f"{format_money(amount)} captured for edit {self.job.part} ({reference})"
+            case outside.PaymentAuthorized(amount=amount, reference=reference):
+                return f"{format_money(amount)} authorized ({reference})"
+            case outside.PaymentCaptured(amount=amount, reference=reference):
+                return f"{format_money(amount)} captured {f'for {parcel}' if self.job.part else 'at checkout'} ({reference})"
+            case outside.PaymentRefunded(amount=amount, reference=reference):
+                return f"{format_money(amount)} refunded ({reference})"
+            case outside.PaymentVoided(reference=reference):
+                return f"authorization voided ({reference})"
+            case outside.LabelBought(tracking=tracking):
+                purpose = f"return {self.job.ordinal}" if self.job.step is Step.RETURN_LABEL else parcel
+                return f"label {tracking} bought for {purpose}"
+            case outside.LabelRefunded(tracking=tracking):
+                return f"label {tracking} refunded"
+            case outside.ParcelAccepted(scan_id=scan_id):
+                return f"{parcel} handed over to the carrier ({scan_id})"
+            case outside.PickAccepted(reference=reference):
+                return f"{parcel} sent to the warehouse ({reference})"
+            case outside.PickStoodDown():
+                return f"pick of {parcel} cancelled"
+            case outside.PaymentDeclined(code=code) | outside.Refused(code=code):
+                return f"request {self.key} rejected ({code})"
+            case _:
+                return f"short pick of {parcel}"
+
+
+@dataclass(slots=True)
+class Draft:
+    """An order with the events that the check has produced so far. The lists end up in `RecoveryChecked`."""
+
+    view: OrderView
+    context: Context
+    calls: list[Call]
+    changes: list[tuple[str, tuple[StreamEvent, ...]]] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)
+    unrecorded: list[str] = field(default_factory=list)
+    shipped: list[int] = field(default_factory=list)
+    void_attempted: bool = False  # for the current authorization
+
+    def copy(self) -> "Draft":
+        """Return a copy for a trial. The stock book is shared, so the caller rolls it back if the trial fails."""
+        return replace(self, calls=list(self.calls), changes=list(self.changes), doubts=list(self.doubts))
+
+    def apply(self, changes: Changes) -> None:
+        for stream, events in changes:
+            self.changes.append((stream, events))
+            if order_id_of(stream):
+                self.view = extend(self.view, stream, events)  # type: ignore[arg-type]
+
+    def apply_without_holds(self, changes: Changes) -> None:
+        """Apply a step's result without the hold after a rejection, which an operator may have resolved since."""
+        self.apply(tuple(change for change in changes if not isinstance(change[1][0], HoldPlaced)))
+
+    def of_step(self, step: Step, part: int | None = None) -> list[Call]:
+        """Return the unrecorded calls of one step in the order in which they were made."""
+        matching = [call for call in self.calls if call.job.step is step and part in {None, call.job.part}]
+        return sorted(matching, key=lambda call: (call.job.ordinal, call.job.part, call.key))
+
+    def take(self, step: Step, part: int | None = None) -> Call | None:
+        """Remove and return the earliest unrecorded call of one step."""
+        return next((self.take_key(call.key) for call in self.of_step(step, part)), None)
+
+    def take_key(self, key: str) -> Call | None:
+        """Remove and return the unrecorded call with this key."""
+        call = next((call for call in self.calls if call.key == key), None)
+        if call:
+            self.calls.remove(call)
+        return call

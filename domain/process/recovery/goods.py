@@ -1,0 +1,315 @@
+"""Record an order's lost labels, picks and shipments.
+
+Providers do not report what a parcel contained. The check therefore records a shipment only if the captured amount or
+the label's unit count confirms the contents. Otherwise it records none of the order's parcel calls.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import outside
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    on_fulfillment,
+    on_order,
+    on_stocks,
+    parcel_stock,
+    request_check,
+    require_placed,
+)
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.capture_amounts import parcel_value
+from orderwright.domain.process.recovery.draft import Call, Draft
+from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
+from orderwright.domain.process.shipping import departures, parcels, picking
+from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus
+from orderwright.domain.process.shipping.surplus_acceptance import accept_units
+from orderwright.domain.process.stock.allocation import allocate, split_physical_and_digital, stock_to_allocate
+from orderwright.domain.stock import ConfirmShipped
+from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
+from orderwright.domain.values import Money
+
+_CONCLUDE: Mapping[Step, Callable[[OrderView, JobKey, outside.Answer, Context], StepResult]] = {
+    Step.LABEL: parcels.conclude_label,
+    Step.REFUND_LABEL: parcels.conclude_refund_label,
+    Step.PICK: picking.conclude_pick,
+    Step.STAND_DOWN: picking.conclude_stand_down,
+    Step.HAND_OVER: parcels.conclude_hand_over,
+}
+
+
+def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
+    """Return the draft with the parcel calls recorded, or else with a doubt and the parcels that have shipped."""
+    trial, savepoint = draft.copy(), draft.context.stock.savepoint()
+    paid = {call.job.part for call, _ in _captures(draft)}
+    calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
+    doubt = ""
+    for number in sorted({*paid, *response.shipped, *(call.job.part for call in calls)}):
+        if doubt := _plan(trial, number) or _other_warehouse(trial, number, response):
+            break
+        _record_parcel(trial, number, response.shipped.get(number), paid=number in paid)
+    if not (doubt := doubt or next(_unconfirmed_contents(draft, trial, response), "")):
+        return trial
+    draft.context.stock.roll_back(savepoint)
+    draft.doubts.append(doubt)
+    _note_unrecorded(draft, response)
+    return draft
+
+
+def leave_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
+    """Record no parcel calls, because an edit may have changed the contents before them."""
+    _note_unrecorded(draft, response)
+    has_new_label = any(draft.of_step(step) for step in (Step.LABEL, Step.PICK))
+    if draft.view.order.editing and (draft.shipped or has_new_label):
+        draft.doubts.append("the backup does not show whether the pending edit was applied before the parcels moved on")
+
+
+def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
+    calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
+    scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
+    paid = {call.job.part for call, _ in _captures(draft)}
+    draft.unrecorded = [call.key for call in calls]
+    leaving = set(response.picking) - draft.view.fulfillments.keys()  # with unknown contents, so staff must report them
+    draft.shipped = sorted({*paid, *scanned, *response.shipped, *leaving})
+
+
+def record_charged_surplus(draft: Draft) -> Draft:
+    """Accept the cancelled or withdrawn units that a lost capture paid for exactly.
+
+    Otherwise a worker would refund that capture, or ship the units again.
+    """
+    for call, amount in _captures(draft):
+        number, parcel = call.job.part, draft.view.fulfillments.get(call.job.part)
+        may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled
+        if not may_be_surplus:
+            continue
+        trial, savepoint = draft.copy(), draft.context.stock.savepoint()
+        if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
+            trial.apply(
+                departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
+            )
+        for source, units in owed_surplus(trial.view).items():
+            trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=False)[1])
+        for source, units in cancelled_surplus(trial.view).items():
+            trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=True)[1])
+        charged = trial.view.fulfillments.get(number)
+        if charged and charged.accepted and parcel_value(trial.view, number) == amount:
+            draft = trial
+        else:
+            draft.context.stock.roll_back(savepoint)
+    return draft
+
+
+def plan_for_a_report(view: OrderView, context: Context) -> Changes:
+    """Create the parcels of an order that may have shipped, so that staff can report them while it is on hold.
+
+    The hold of an earlier check would prevent the plan, so this releases it. The caller must place it again.
+    """
+    order = view.order
+    has_stock = all(stream in context.stock for stream in stock_to_allocate(view, context.warehouses))
+    is_blocked = order.holds.keys() - {HoldReason.RECOVERY} or order.cancelling
+    if is_blocked or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
+        return ()
+    release = on_order(view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
+    savepoint = context.stock.savepoint()
+    changes = allocate(after(view, release), JobKey(view.order_id, Step.ALLOCATE), context).changes
+    kinds = {type(event) for _, events in changes for event in events}
+    if fulfillments.FulfillmentCreated in kinds and LinesCancelled not in kinds:
+        return release + changes
+    context.stock.roll_back(savepoint)
+    return ()
+
+
+def record_shipment(view: OrderView, number: int, context: Context, tracking: str = "", carrier: str = "") -> Changes:
+    """Record that a parcel has shipped. Without a tracking number, it counts as delivered after the usual time."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    if tracking or parcel.tracking or not parcel.needs_label():
+        return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
+    handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
+    deductions = ((stream, ConfirmShipped(fulfillment_id=parcel_id)) for stream in sorted(parcel_stock(view, number)))
+    return ((fulfillment_stream(view.order_id, number), (handed_over,)), *on_stocks(context, deductions))
+
+
+def question_later_count(view: OrderView, number: int, context: Context) -> Changes:
+    """Ask for a new count if the parcel's units may have been missing from one, so that they are deducted twice."""
+    parcel = view.fulfillments[number]
+    since = context.restore.since if context.restore else require_placed(view).placed_at  # a command has no restore
+    is_asked = any(check.cause == "deduction" for check in parcel.checks)
+    if parcel.created is None or parcel.is_untracked() or is_asked:
+        return ()
+    doubtful = []
+    for units in parcel.units:
+        stream = stock_stream(parcel.created.warehouse, units.sku)
+        counted_at = context.stock[stream].counted_at if stream in context.stock else None
+        if counted_at and counted_at > since:
+            doubtful.append(units)
+    return request_check(view, number, "deduction", doubtful, context)
+
+
+def with_count_check(view: OrderView, number: int, report: Changes, context: Context) -> Changes:
+    """Add `question_later_count` to an operator's report of a shipment that a restore may have lost."""
+    may_be_lost = HoldReason.RECOVERY in view.order.holds or unrecorded_parcels(view)
+    if view.fulfillments[number].has_left() or not may_be_lost:
+        return report
+    return report + question_later_count(after(view, report), number, context)
+
+
+def _plan(draft: Draft, number: int) -> str:
+    """Allocate stock if the parcel does not exist. Return why that does not produce the lost parcel, or ""."""
+    order = draft.view.order
+    parcel = draft.view.fulfillments.get(number)
+    if number in draft.view.process.recovery.shipped and not (parcel and parcel.has_left()):
+        return f"the contents of parcel {number} are unknown"  # an earlier check could not confirm them
+    if parcel:
+        return ""
+    if order.holds or order.cancelling or not order.to_plan():
+        state = "on hold" if order.holds else "being cancelled" if order.cancelling else "planned differently"
+        return f"parcel {number} was created after the backup, in which the order is {state}"
+    draft.apply(allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), draft.context).changes)
+    if number not in draft.view.fulfillments:
+        return f"the restored stock does not produce parcel {number}; a stock delivery may have been lost"
+    return ""
+
+
+def _other_warehouse(draft: Draft, number: int, response: outside.LostCalls) -> str:
+    """Return a doubt if the parcel is now planned for another service than the one that received it, or ""."""
+    names = response.picked_by.get(number, ())
+    if not names or draft.view.fulfillments[number].service_name() in names:
+        return ""
+    service = f"warehouse {names[0]}" if names[0] else "the default warehouse service"
+    return f"parcel {number} was sent to {service}, but the restored order assigns it to another warehouse"
+
+
+def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, *, paid: bool) -> None:
+    """Record the parcel's calls and its shipment. A capture shows that the parcel has shipped."""
+    parcel = draft.view.fulfillments[number]
+    if parcel.handed_over or parcel.stood_down:
+        return
+    if parcel.open and (call := draft.take_key(parcel.open_key)):
+        _conclude(draft, call)
+    elif parcel.open and (paid or any(draft.of_step(step, number) for step in _CONCLUDE)):
+        draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
+    while call := _next_call(draft, number):
+        draft.apply(((fulfillment_stream(draft.view.order_id, number), (_started(draft, call),)),))
+        _conclude(draft, call)
+    parcel = draft.view.fulfillments[number]
+    if (paid or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
+        draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
+    if draft.view.fulfillments[number].handed_over:
+        draft.apply(question_later_count(draft.view, number, draft.context))
+
+
+def _next_call(draft: Draft, number: int) -> Call | None:
+    """Take the next call that the parcel's state allows."""
+    parcel = draft.view.fulfillments[number]
+    if parcel.open or parcel.handed_over or parcel.stood_down:
+        return None
+    if parcel.picking and parcel.pick:
+        return draft.take(Step.STAND_DOWN, number)
+    was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
+    picks = [call.answer for call in draft.of_step(Step.PICK, number)]
+    was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
+    if parcel.tracking and (was_cancelled or was_refused) and (pick := draft.take(Step.PICK, number)):
+        return pick  # a pick is cancelled or refused before its label is refunded
+    label_call = draft.take(Step.REFUND_LABEL if parcel.tracking else Step.LABEL, number)
+    if label_call or not (parcel.tracking or not parcel.needs_label()):
+        return label_call
+    return draft.take(Step.PICK, number) or draft.take(Step.HAND_OVER, number)
+
+
+def _started(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
+    key, ordinal, now = call.key, call.job.ordinal, draft.context.now
+    match call.job.step:
+        case Step.LABEL:
+            return fulfillments.LabelStarted(key=key, ordinal=ordinal, at=now, address=draft.view.order.address)
+        case Step.REFUND_LABEL:
+            return fulfillments.LabelRefundStarted(key=key, ordinal=ordinal, at=now)
+        case Step.PICK:
+            address = draft.view.order.address if draft.view.fulfillments[call.job.part].buys_label() else 0
+            return fulfillments.PickStarted(
+                key=key, ordinal=ordinal, due=now + draft.context.policy.pick_within, at=now, address=address
+            )
+        case Step.STAND_DOWN:
+            return fulfillments.StandDownStarted(key=key, ordinal=ordinal, at=now)
+        case _:
+            return fulfillments.HandOverStarted(key=key, ordinal=ordinal, at=now)
+
+
+def _conclude(draft: Draft, call: Call) -> None:
+    draft.apply_without_holds(_CONCLUDE[call.job.step](draft.view, call.job, call.answer, draft.context).changes)
+
+
+def _captures(draft: Draft) -> list[tuple[Call, Money]]:
+    calls = draft.of_step(Step.CAPTURE)
+    return [(call, call.answer.amount) for call in calls if isinstance(call.answer, outside.PaymentCaptured)]
+
+
+def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCalls) -> Iterator[str]:
+    """Yield a doubt if the parcels that left may have contained other units than in `after`."""
+    view = after.view
+    for number in _shipped_after_a_change(before, view):
+        yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
+    left = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
+    unpaid = [number for number in left if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
+    confirmed: list[int] = []
+    captures = _captures(after)
+    while match := next((c for c in captures if c[1] == parcel_value(view, c[0].job.part, after=confirmed)), None):
+        captures.remove(match)
+        confirmed.append(match[0].job.part)
+    if captures:  # one capture can pay for several parcels, and Stripe reports the key of only the last one
+        captured = sum(amount.amount for _, amount in captures) + _captured_without_key(after, response)
+        value = 0
+        for number in [n for n in unpaid if n not in confirmed and view.fulfillments[n].handed_over]:
+            if value < captured:
+                value += parcel_value(view, number, after=confirmed).amount
+                confirmed.append(number)
+        if value != captured:
+            worth = format_money(Money(amount=value, currency=captures[0][1].currency))
+            yield f"the captured amount differs from the value of the shipped parcels as planned now ({worth})"
+    for number in unpaid:
+        if number not in {*confirmed, *before.view.fulfillments} and not _holds_all_units(before, view, number):
+            yield f"the contents of parcel {number} are unknown"
+        elif number not in confirmed and after.of_step(Step.PICK, number):  # a short pick caused another request
+            yield f"parcel {number} was picked again, so units may have been missing from it"
+
+
+def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:
+    """Yield the parcels that shipped after a lost label refund or pick cancellation, or in place of such a parcel.
+
+    An edit causes both calls, and the capture does not show an edit that was free or paid outside the gateway. A
+    refused pick explains the refund of its label.
+    """
+    known = before.view.fulfillments
+    pending = {parcel.open_key for parcel in known.values() if parcel.open}
+    reversals = [*before.of_step(Step.REFUND_LABEL), *before.of_step(Step.STAND_DOWN)]
+    refused = {call.job.part for call in before.of_step(Step.PICK) if isinstance(call.answer, outside.Refused)}
+    changed = {call.job.part for call in reversals if call.key not in pending} - refused
+    for number, parcel in view.fulfillments.items():
+        is_replacement = number not in known and any(other < number for other in changed)
+        if parcel.handed_over and (number in changed or is_replacement):
+            yield number
+
+
+def _captured_without_key(draft: Draft, response: outside.LostCalls) -> int:
+    payment = draft.view.payment
+    at_provider = sum(
+        state.captured.amount - payment.captured_on(reference) for reference, state in response.states.items()
+    )
+    return max(0, at_provider - sum(amount.amount for _, amount in _captures(draft)))
+
+
+def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
+    """Return whether the lost parcel must have contained every physical unit that the order had to plan."""
+    parcel = view.fulfillments[number]
+    if parcel.created and not parcel.created.warehouse:
+        return True
+    digital = {line.number for line in require_placed(view).lines if line.digital}
+    to_plan = sum(units.quantity for units in before.view.order.to_plan() if units.line not in digital)
+    labelled = [call.lost.units for call in before.of_step(Step.LABEL, number)][-1:]
+    return sum(units.quantity for units in parcel.units) == to_plan and to_plan in {1, *labelled}

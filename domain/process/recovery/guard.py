@@ -1,0 +1,128 @@
+"""Keep an order's jobs from repeating a lost call: they wait for the recovery check and then use its result."""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from msgspec.structs import replace
+
+from orderwright.domain import outside
+from orderwright.domain.fulfillment import LabelRefundStarted, StandDown, StandDownStarted
+from orderwright.domain.order import HoldReason, PlaceHold, ReduceAssignment
+from orderwright.domain.payment.surcharge import edit_of
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    on_fulfillment,
+    on_order,
+    parcel_stock,
+    release,
+    require_placed,
+)
+from orderwright.domain.process.core.events import RecoveryRequested
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
+from orderwright.domain.process.recovery.goods import plan_for_a_report, question_later_count, record_shipment
+from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
+from orderwright.domain.process.stock.allocation import stock_to_allocate
+from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
+
+_DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}
+_MIN_WAIT, _MAX_WAIT = timedelta(seconds=1), timedelta(minutes=1)
+
+
+def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
+    """Return a result that keeps the job from starting, or None if the order is safe to process."""
+    restore, recovery = context.restore, view.process.recovery
+    if restore is None or key.step in {Step.RECOVER, Step.NOTIFY}:
+        return None
+    if recovery.requested_at:
+        return StepResult(again_after=min(max((context.now - recovery.requested_at) / 10, _MIN_WAIT), _MAX_WAIT))
+    is_checked = recovery.restored_at is not None and recovery.restored_at >= restore.at
+    if not is_checked and restore.may_affect(require_placed(view)):
+        changes = ((process_stream(key.order_id), (RecoveryRequested(at=context.now),)),)
+        return StepResult(changes=changes, again_after=_MIN_WAIT)
+    if doubts := reason_to_confirm(view, (key.step, key.part, key.ordinal)):
+        return StepResult(failed=f"the database was restored, and {doubts}. Retry this job only if it is still needed")
+    if recovery.unrecorded and (reversal := _start_lost_reversal(view, key, context)):
+        return StepResult(changes=reversal)
+    return _instead_of_dispatch(view, key, context) if recovery.shipped else None
+
+
+def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Changes:
+    """Start the lost refund of the job's label, or the lost cancellation of its pick, to look up the result."""
+    if key.step not in {Step.PICK, Step.HAND_OVER, Step.SHIP}:
+        return ()
+    parcel, parcel_id = view.fulfillments[key.part], fulfillment_id(key.order_id, key.part)
+    event: StandDownStarted | LabelRefundStarted
+    if key.step is Step.SHIP:
+        ordinal = parcel.stand_downs + 1
+        event = StandDownStarted(key=f"{parcel_id}:stand-down:{ordinal}", ordinal=ordinal, at=context.now)
+    else:
+        ordinal = parcel.label_refunds + 1
+        event = LabelRefundStarted(key=f"{parcel_id}:label-refund:{ordinal}", ordinal=ordinal, at=context.now)
+    is_active = not (parcel.open or parcel.handed_over or parcel.stood_down)
+    is_lost = event.key in view.process.recovery.unrecorded
+    return ((fulfillment_stream(key.order_id, key.part), (event,)),) if is_active and is_lost else ()
+
+
+def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
+    """Keep the job from sending goods that may have left, or from taking the calls of a lost parcel for its own.
+
+    A parcel that has certainly left is recorded as shipped, unless this job's own lost call can be looked up.
+    """
+    if key.step not in _DISPATCH_CALLS or is_open(view, key):
+        return None
+    if not unrecorded_parcels(view):
+        has_lost_number = key.part in view.process.recovery.shipped
+        return StepResult(changes=_plan_again(view, key.part, context)) if has_lost_number else None
+    if not have_all_goods_left(view):
+        plan = plan_for_a_report(view, context)
+        note = "goods have shipped after the backup, and the providers do not show which"
+        hold = PlaceHold(reason=HoldReason.RECOVERY, note=note, by="recovery", at=context.now)
+        return StepResult(changes=plan + on_order(after(view, plan), hold))
+    if check := question_later_count(view, key.part, context):
+        return StepResult(changes=check)
+    series, lost = (
+        f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}",
+        view.process.recovery.unrecorded,
+    )
+    is_last_call = f"{series}:{key.ordinal}" in lost and f"{series}:{key.ordinal + 1}" not in lost
+    return None if is_last_call else StepResult(changes=record_shipment(view, key.part, context))
+
+
+def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
+    """Withdraw a parcel, so that its units get a new number. The providers know its number for other goods."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    return (
+        on_fulfillment(view, number, StandDown(reason="number used before the restore", at=context.now))
+        + on_order(view, ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now))
+        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+    )
+
+
+def stock_to_dispatch(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
+    """Return the stock streams that `recover_first` needs for this job."""
+    if not (view.process.recovery.shipped and key.step in _DISPATCH_CALLS):
+        return set()
+    return parcel_stock(view, key.part) | stock_to_allocate(view, warehouses)
+
+
+def look_up_first(view: OrderView, result: StepResult) -> StepResult:
+    """Make a call to the carrier or warehouse start with a status lookup, if the order may have made it before.
+
+    The check leaves such calls unrecorded if they do not fit the order, and those of lost returns.
+    """
+    recovery = view.process.recovery
+    if recovery.restored_at and edit_of(result.request):  # the check does not find an edit after several unpaid ones
+        return replace(result, inquire=True)
+    if recovery.restored_at is None or not isinstance(result.request, outside.ParcelRequest | outside.PickRequest):
+        return result
+    if result.request.key in recovery.unrecorded:  # the call was made, even if the lookup has expired since
+        return replace(result, inquire=True, may_resend=False)
+    is_affected = recovery.found_lost_calls or require_placed(view).placed_at < recovery.restored_at
+    return replace(result, inquire=True) if is_affected else result

@@ -1,0 +1,67 @@
+"""Recognize parcels that shipped in the time that a restored database has lost.
+
+The recovery check cannot record such a shipment while the stock is missing or the contents are uncertain. It then holds
+the order and notes the parcel's number, which may belong to other goods once the order is planned again. The order
+therefore dispatches nothing until staff have reported each of these parcels, unless the captures show that all goods left.
+"""
+
+from orderwright.domain.payment.surcharge import is_capture_id
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.capture_amounts import (
+    outstanding_value,
+    unused_credit,
+    value_handed_over,
+    value_paid,
+)
+from orderwright.domain.streams import fulfillment_id
+
+
+def unrecorded_parcels(view: OrderView) -> list[int]:
+    """Return the numbers that the providers have for shipped parcels whose goods the events do not show as shipped."""
+    noted = view.process.recovery.shipped
+    if not (noted and view.has_unshipped_goods()):
+        return []
+    lost = [number for number in sorted(noted) if not _is_recorded(view, number)]
+    for other in sorted(view.fulfillments.keys() - noted.keys()):
+        if reported := next((number for number in lost if _is_reported_as(view, number, other)), 0):
+            lost.remove(reported)
+    return lost or (sorted(noted) if _unexplained_captures(view) > 0 else [])
+
+
+def have_all_goods_left(view: OrderView) -> bool:
+    """Return whether the lost captures paid for all remaining goods. They do not show whether a free unit left."""
+    has_lost_capture = unused_credit(view) > 0 and not all(map(is_capture_id, view.payment.external_captures))
+    has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
+    return has_lost_capture and not has_free_line and outstanding_value(view).amount == 0
+
+
+def _is_recorded(view: OrderView, number: int) -> bool:
+    parcel = view.fulfillments.get(number)
+    return parcel is not None and parcel.has_left()
+
+
+def _is_reported_as(view: OrderView, number: int, other: int) -> bool:
+    """Return whether the shipment of parcel `other` can be the report of the lost parcel `number`.
+
+    A parcel that the backup contains has the same number at the providers, unless it was withdrawn.
+    """
+    recovery, report = view.process.recovery, view.fulfillments[other]
+    noted_at, left_at = recovery.shipped[number], report.as_shipped().left_at
+    is_digital = not (report.created and report.created.warehouse)
+    if is_digital or left_at is None or left_at < noted_at:
+        return False
+    in_backup = {
+        n
+        for n, parcel in view.fulfillments.items()
+        if parcel.created and parcel.created.at < noted_at and not parcel.stood_down
+    }
+    reversals = tuple(f"{fulfillment_id(view.order_id, other)}:{call}:" for call in ("label-refund", "stand-down"))
+    was_withdrawn = any(key.startswith(reversals) for key in recovery.unrecorded)
+    return number not in in_backup and (other not in in_backup or was_withdrawn)
+
+
+def _unexplained_captures(view: OrderView) -> int:
+    """Return the captured money that no recorded shipment explains. The payment of an edit is no sign of a shipment."""
+    for_edits = sum(amount.amount for key, amount in view.payment.external_captures.items() if is_capture_id(key))
+    shipped_unpaid = value_handed_over(view).amount - value_paid(view).amount
+    return unused_credit(view) - for_edits - shipped_unpaid

@@ -1,0 +1,243 @@
+"""Record an order's lost authorizations, captures, voids and refunds.
+
+Money that moved is always recorded. A capture that matches no shipped parcel, and a refund that was not approved in the
+backup, count as made at the provider. The order then neither collects nor returns that money a second time.
+"""
+
+from datetime import datetime
+
+from orderwright.domain import order as orders
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment.events import NO_KEY
+from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.process.core.context import on_order, on_payment
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
+from orderwright.domain.process.payments.refunds import conclude_refund
+from orderwright.domain.process.payments.steps import conclude_authorize, conclude_capture, conclude_void
+from orderwright.domain.process.payments.sync import compare
+from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.recovery.draft import Call, Draft
+from orderwright.domain.streams import fulfillment_id, payment_stream
+
+STEPS = (Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.REFUND)
+_CONCLUDE = dict(zip(STEPS, (conclude_authorize, conclude_capture, conclude_void, conclude_refund), strict=True))
+
+
+def belongs_to_another_order(draft: Draft) -> bool:
+    """Return whether a lost authorization cannot be this order's. A restored shop may have reused the order ID."""
+    currency = outstanding_value(draft.view).currency
+    return any(
+        call.lost.other_payment
+        or (isinstance(call.answer, outside.PaymentAuthorized) and call.answer.amount.currency != currency)
+        for call in draft.of_step(Step.AUTHORIZE)
+    )
+
+
+def reserve_all_keys(draft: Draft) -> None:
+    """Keep the order from using any of the lost payment keys, without recording their money."""
+    for step in STEPS:
+        while call := draft.take(step):
+            _reserve(draft, call)
+
+
+def record_first_authorization(draft: Draft) -> None:
+    """Finish the operation that was pending in the backup, and record the authorization that allowed the allocation."""
+    pending = draft.view.payment.open
+    draft.void_attempted = bool(draft.view.payment.void_failed or (pending and pending.operation == "void"))
+    if pending and (call := draft.take_key(pending.key)):
+        _conclude(draft, call)
+    elif pending and any(draft.of_step(step) for step in STEPS):  # later operations show that it has ended
+        draft.apply(on_payment(draft.view, payments.RecordNotDone(at=draft.context.now)))
+    while draft.view.payment.authorized is None and (call := draft.take(Step.AUTHORIZE)):
+        _record_authorization(draft, call)
+
+
+def record_payments(draft: Draft) -> None:
+    """Record the captures and the void of each authorization, followed by the next authorization."""
+    while True:
+        following = next(iter(draft.of_step(Step.AUTHORIZE)), None)
+        while call := _next_capture(draft, following):
+            draft.calls.remove(call)
+            _record_capture(draft, call)
+        if following is None:
+            while call := draft.take(Step.VOID):
+                _record_void(draft, call)
+            return
+        payment = draft.view.payment
+        # Each authorization gets one attempt to void it. The void of the next one has a later key.
+        can_void = payment.remainder() > 0 and not draft.void_attempted
+        if can_void and (call := draft.take_key(f"{draft.view.order_id}:void:{payment.voids + 1}")):
+            _record_void(draft, call)
+        draft.void_attempted = False
+        draft.calls.remove(following)
+        _record_authorization(draft, following)
+
+
+def _record_authorization(draft: Draft, call: Call) -> None:
+    view, now, answer = draft.view, draft.context.now, call.answer
+    # The assessment also plans the custom steps, so with those it must run again.
+    if view.order.risk is None and not view.payment.authorizations and not draft.context.policy.has_custom_steps:
+        reasons = ("passed before the database was restored",)
+        draft.apply(on_order(view, orders.RecordRisk(decision="approve", score=0, reasons=reasons, at=now)))
+    if draft.view.payment.remainder() > 0:
+        draft.apply(on_payment(draft.view, payments.RecordExpiring(at=now)))
+    due = outstanding_value(draft.view)
+    amount = answer.amount if isinstance(answer, outside.PaymentAuthorized) else due
+    if amount != due and not view.payment.authorized:
+        draft.doubts.append(
+            f"the gateway authorized {format_money(amount)}, but {format_money(due)} is due; if that payment is for "
+            "another order with the same ID, cancel this order and submit it under a new ID"
+        )
+    token = view.order.payment_token
+    _add(
+        draft, payments.AuthorizationStarted(key=call.key, ordinal=call.job.ordinal, amount=amount, token=token, at=now)
+    )
+    _conclude(draft, call)
+
+
+def _conclude(draft: Draft, call: Call) -> None:
+    """Record the result of the pending operation. A decline holds or cancels the order only if no attempt followed."""
+    if isinstance(call.answer, outside.PaymentDeclined) and draft.of_step(Step.AUTHORIZE):
+        declined = payments.RecordDeclined(code=call.answer.code, hard=False, at=draft.context.now)
+        draft.apply(on_payment(draft.view, declined))
+    else:
+        draft.apply(_CONCLUDE[call.job.step](draft.view, call.job, call.answer, draft.context).changes)
+
+
+def _next_capture(draft: Draft, following: Call | None) -> Call | None:
+    """Return a capture on the current authorization, preferring one that matches its parcel's value."""
+    payment, outstanding = draft.view.payment, outstanding_value(draft.view).amount
+
+    def is_current(call: Call) -> bool:
+        if following is None or not isinstance(call.answer, outside.PaymentCaptured):
+            return following is None
+        if call.lost.payment:
+            return call.lost.payment == payment.reference
+        # A new authorization is for the amount that was still unpaid.
+        unpaid = following.answer.amount.amount if isinstance(following.answer, outside.PaymentAuthorized) else 0
+        return call.answer.amount.amount <= min(payment.remainder(), outstanding - unpaid)
+
+    calls = sorted(filter(is_current, draft.of_step(Step.CAPTURE)), key=lambda call: not _pays_for_parcel(draft, call))
+    return calls[0] if calls else None
+
+
+def _pays_for_parcel(draft: Draft, call: Call) -> bool:
+    view, parcel = draft.view, draft.view.fulfillments.get(call.job.part)
+    if parcel is None or not parcel.handed_over or not isinstance(call.answer, outside.PaymentCaptured):
+        return False
+    is_possible = not view.payment.is_paid(call.subject) and call.answer.amount.amount <= view.payment.remainder()
+    return is_possible and call.answer.amount == parcel_value(view, call.job.part)
+
+
+def _record_capture(draft: Draft, call: Call) -> None:
+    view, now, answer = draft.view, draft.context.now, call.answer
+    if not isinstance(answer, outside.PaymentCaptured):
+        _reserve(draft, call)
+    elif _pays_for_parcel(draft, call):
+        last = answer.amount == outstanding_value(view)
+        started = payments.CaptureStarted(
+            key=call.key, ordinal=call.job.ordinal, fulfillment_id=call.subject, amount=answer.amount, at=now, last=last
+        )
+        _add(draft, started)
+        _conclude(draft, call)
+    else:
+        reference = call.lost.payment or view.payment.reference or ""
+        remainder = view.payment.remainder() if reference == view.payment.reference else 0
+        captured = payments.CapturedExternally(
+            capture_id=fulfillment_id(f"{view.order_id}+e{len(view.payment.external_captures) + 1}", 0),
+            payment=reference,
+            amount=answer.amount,
+            from_authorization=min(answer.amount.amount, remainder),
+            at=now,
+        )
+        _add(draft, captured)
+        _reserve(draft, call, capture_id=captured.capture_id)
+
+
+def _record_void(draft: Draft, call: Call) -> None:
+    now = draft.context.now
+    if draft.view.payment.remainder() <= 0 or not isinstance(call.answer, outside.PaymentVoided):
+        _reserve(draft, call)
+        return
+    if outstanding_value(draft.view).amount:  # the remaining goods need a new authorization
+        draft.apply(on_payment(draft.view, payments.RecordExpiring(at=now)))
+    _add(draft, payments.VoidStarted(key=call.key, ordinal=call.job.ordinal, at=now))
+    _conclude(draft, call)
+
+
+def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
+    """Record the refunds. Return the successful ones that the backup does not explain."""
+    unexplained = []
+    while call := draft.take(Step.REFUND):
+        payment, answer, now = draft.view.payment, call.answer, draft.context.now
+        known = {*payment.external_refunds, *(share.reference for _, _, share in payment.shares())}
+        if not isinstance(answer, outside.PaymentRefunded) or answer.reference in known:
+            _reserve(draft, call)
+        elif number := _approved_refund(payment, call, answer, restored_at):
+            _add(
+                draft,
+                payments.RefundStarted(
+                    key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
+                ),
+            )
+            _conclude(draft, call)
+        else:
+            receipt = payment.receipts.get(call.subject)
+            reference = call.lost.payment or (receipt.authorization if receipt else payment.reference) or ""
+            _add(
+                draft,
+                payments.RefundedExternally(
+                    payment=reference, reference=answer.reference, amount=answer.amount, at=now
+                ),
+            )
+            _reserve(draft, call)
+            unexplained.append(call)
+    return unexplained
+
+
+def _approved_refund(payment: payments.Payment, call: Call, refunded: outside.PaymentRefunded, before: datetime) -> int:
+    """Return the number of the refund that this call paid, or 0.
+
+    A refund that was approved after the restore is another one, unless it repeats the same request.
+    """
+    for number, parcel, share in payment.shares():
+        refund = payment.refunds[number]
+        same = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, refunded.amount)
+        is_in_backup = refund.approved_at is not None and refund.approved_at < before
+        is_repeated = refund.request_digest == refunded.request_digest and refund.request_digest not in {"", NO_KEY}
+        if same and share.is_unsent() and (is_in_backup or is_repeated):
+            return number
+    return 0
+
+
+def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None:
+    """Record what only the payments' states show, such as a void at Stripe, which has no key."""
+    view, now = draft.view, draft.context.now
+    if any(next(differences(view.order_id, view.payment, state, now), None) for state in states.values()):
+        draft.apply(compare(view, states, now))
+        draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
+
+
+def _reserve(draft: Draft, call: Call, capture_id: str = "") -> None:
+    answer, operation = call.answer, call.job.step.value
+    moved = (
+        answer
+        if isinstance(answer, outside.PaymentRefunded) or (capture_id and isinstance(answer, outside.PaymentCaptured))
+        else None
+    )
+    reserved = payments.ReservedKey(
+        key=call.key,
+        operation=operation,  # type: ignore[arg-type]
+        amount=moved.amount if moved else None,
+        reference=moved.reference if moved else "",
+        capture_id=capture_id,
+        request_digest=answer.request_digest if isinstance(answer, outside.PaymentRefunded) else "",
+    )
+    _add(draft, payments.PaymentKeysReserved(keys=(reserved,), at=draft.context.now))
+
+
+def _add(draft: Draft, event: payments.PaymentEvent) -> None:
+    draft.apply(((payment_stream(draft.view.order_id), (event,)),))

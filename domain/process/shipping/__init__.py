@@ -1,0 +1,1 @@
+"""Rules and steps for parcels: labels, picking, departures, tracking, and units that left unplanned."""

@@ -1,0 +1,316 @@
+"""Find the open requests to check a parcel or the stock, and explain them to an operator."""
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shipping.surplus import unbilled_surplus
+from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
+
+CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
+"""The checks that a report of the shipped units answers."""
+_CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
+
+
+class Check(NamedTuple):
+    """An open check. `key` is its key on the needs-attention list.
+
+    One check can stand for several removals and additions. `request` then has all removed units, if any, and `added`
+    the units that were added besides.
+    """
+
+    key: str
+    parcel: int
+    request: CheckRequested
+    added: tuple[Units, ...] = ()
+
+
+def open_checks(view: OrderView, number: int) -> Iterator[Check]:
+    """Yield the checks to list for a parcel. One look into the box answers all its removals and additions.
+
+    If the parcel needs repacking, `explain_repacking` replaces the checks of its contents.
+    """
+    parcel, changes = view.fulfillments[number], dict[int, CheckRequested]()
+    for ordinal, request in _open_requests(view, number):
+        if request.cause in CONTENT_CAUSES and parcel.needs_repacking():
+            continue
+        if request.cause in _CHANGE_CAUSES and not parcel.has_left():
+            changes[ordinal] = request
+        else:
+            yield Check(_key(number, ordinal), number, request)
+    if changes:
+        removed, added = (_total(changes.values(), cause) for cause in _CHANGE_CAUSES)
+        merged = replace(changes[max(changes)], cause="removal" if removed else "addition", units=removed or added)
+        yield Check(_key(number, min(changes), max(changes)), number, merged, added if removed else ())
+
+
+def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
+    """Return the units of the parcel's open checks with these causes."""
+    return _total((request for _, request in _open_requests(view, number)), *causes)
+
+
+def is_packed(view: OrderView, number: int) -> bool:
+    """Return whether the parcel's box is known to contain exactly its current contents."""
+    parcel = view.fulfillments[number]
+    return bool(parcel.packed) and not (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES))
+
+
+def shipping_notice(view: OrderView, number: int) -> str:
+    """Say what contradicts a shipment that has just been reported."""
+    parcel, notices = view.fulfillments[number], []
+    left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
+    if lacking := charged_but_lacking(view, number):
+        notices.append(f"parcel {number} lacked {format_units(lacking)}, which you must reship or refund as lost")
+    elif lacking := common_units(left_behind, open_units(view.order, view.handed_over())):
+        notices.append(f"parcel {number} lacked {format_units(lacking)}, which the order must still ship")
+    if parcel.packed and by_line(parcel.packed) != by_line(parcel.shipped_units()):
+        notices.append(f"parcel {number} was last packed with other units: {format_units(parcel.packed)}")
+    elif parcel.has_old_label():
+        notices.append(f"the label or address of parcel {number} was replaced after it was packed")
+    return "; ".join([*notices, "the order is on hold"] if view.order.holds else notices)
+
+
+def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
+    """Name the packed parcels that a change to these units can affect. Without units, name all of them."""
+    return "; ".join(
+        f"parcel {number} is already packed, so staff must repack or unpack it if it changes"
+        for number, parcel in view.fulfillments.items()
+        if parcel.packed and not (parcel.has_left() or parcel.stood_down)
+        if not units or common_units(parcel.units, units)
+    )
+
+
+def _open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequested]]:
+    """Yield the parcel's checks that were neither answered nor dismissed, each with its ordinal.
+
+    If a report or repacking shows that questioned units do not leave, a count may still have missed them while they
+    were packed. Added units are in question only while the parcel is recorded to contain them.
+    """
+    parcel = view.fulfillments[number]
+    sent = parcel.sent
+    for index, request in enumerate(parcel.checks):
+        remaining, is_change = request, request.cause in _CHANGE_CAUSES
+        if is_change and index < parcel.repacked:
+            continue
+        if request.cause == "addition":
+            contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
+            remaining = replace(
+                request, units=common_units(request.units, () if index < parcel.confirmed else contents)
+            )
+        elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
+            remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
+            sent = subtract_units(sent, request.units)
+        if remaining.units and not _is_dismissed(view, number, index + 1, is_change=is_change):
+            yield index + 1, remaining
+
+
+def _key(number: int, first: int, last: int = 0) -> str:
+    """Return the key of one check, or of the removals and additions in a range of checks."""
+    return f"check-{number}-{first}" + (f"-{last}" if last > first else "")
+
+
+def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
+    dismissed = view.process.dismissed
+    ranges = (re.fullmatch(rf"check-{number}-([0-9]+)-([0-9]+)", key) for key in dismissed if is_change)
+    return _key(number, ordinal) in dismissed or any(int(m[1]) <= ordinal <= int(m[2]) for m in ranges if m)
+
+
+def _total(requests: Iterable[CheckRequested], *causes: CheckCause) -> tuple[Units, ...]:
+    return add_units((), [units for request in requests if request.cause in causes for units in request.units])
+
+
+def left_with_unknown_contents(view: OrderView) -> list[int]:
+    """Return the shipped parcels that may have contained units which a write-off had taken from them."""
+    return [n for n, parcel in view.fulfillments.items() if parcel.has_left() and questioned_units(view, n, "shortage")]
+
+
+def is_relevant(view: OrderView, check: Check) -> bool:
+    """Return whether a person must act. A delay matters only while the order waits for the units."""
+    lines = {units.line for units in check.request.units}
+    return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
+
+
+def unbilled_key(view: OrderView, number: int) -> str:
+    """Return the key of the item for a parcel's unpaid goods. It changes when staff report more of them."""
+    parcel = view.fulfillments[number]
+    first_sent = add_units((), parcel.sent_report.units) if parcel.sent_report else ()
+    return f"unbilled-{number}" + ("" if parcel.sent == first_sent else f"-{by_line(parcel.sent).total()}")
+
+
+def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
+    """Return all units that were added to the parcel when it may already have been packed."""
+    return _total(parcel.checks, "addition")
+
+
+def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
+    """Return the charged units that a report of the contents omitted, until they are reshipped or refunded.
+
+    A report answers all earlier checks, so an addition that is open after it is one that the report itself requested.
+    """
+    is_reported = view.fulfillments[number].confirmed
+    return _claimable(view, number, questioned_units(view, number, "addition")) if is_reported else ()
+
+
+def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause
+    """Return the problem, the next step in words, and its actions."""
+    number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
+    warehouse = parcel.created.warehouse if parcel.created else ""
+    dismiss = Action(ActionName.DISMISS, view.order_id, item=check.key)
+    report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
+    report_if_left = replace(report, when=Condition.PARCEL_LEFT)
+    counts = _correct_stock(ActionName.COUNT_STOCK, warehouse, check.request.units)
+    label = " Use only its newest label." if parcel.labels > 1 else ""
+    match check.request.cause:
+        case "shortage" | "removal" if parcel.has_left():
+            return (
+                f"Parcel {number} has shipped, and may have contained {units} that had been removed from it",
+                "Report all units that it contained.",
+                (report, dismiss),
+            )
+        case "shortage":
+            return _shortage(number, units, parcel), _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
+        case "removal" if check.added:
+            problem = (
+                f"Parcel {number} may already be packed with {units}, which must no longer ship in it, and without "
+                f"{format_units(check.added)}, which an edit added to it"
+            )
+            return problem, _SWAP_ACTION.format(label=label), (dismiss, report_if_left, *counts)
+        case "removal":
+            problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
+            return problem, _REMOVAL_ACTION.format(label=label), (dismiss, report_if_left, *counts)
+        case "addition" if parcel.has_left():
+            problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
+            if _awaits_charge(view, check):
+                return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
+            claims, counts = _claims(view, check), recounts(warehouse, check.request.units)
+            if charged_but_lacking(view, number):
+                problem = f"Parcel {number} has shipped without {units}, for which the customer is charged"
+                return problem, _LACKING_ACTION, (*(replace(claim, when=None) for claim in claims), dismiss, *counts)
+            return problem, _SHIPPED_ADDITION_ACTION, (dismiss, *claims, *counts)
+        case "addition":
+            problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
+            return problem, _ADDITION_ACTION.format(label=label), (dismiss, report_if_left)
+        case "delay":
+            problem = f"A write-off took {units} from this order, which now waits for stock"
+            return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
+        case "count":
+            problem = f"A write-off removed {units} at {warehouse} while parcel {number} or others may have been packed"
+            return problem, _COUNT_ACTION, (dismiss, *counts)
+        case "deduction":
+            problem = f"{units} left in parcel {number} unplanned, so the stock at {warehouse} may be wrong"
+            return problem, _DEDUCTION_ACTION, (dismiss, *counts)
+        case "undeducted":
+            problem = (
+                f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
+            )
+            write_offs = _correct_stock(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
+            return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs, *counts)
+
+
+def recounts(warehouse: str, units: Sequence[Units]) -> list[Action]:
+    """Return the counts that precede an item's other actions, and do not resolve it."""
+    return [replace(action, then_dismiss=False) for action in _correct_stock(ActionName.COUNT_STOCK, warehouse, units)]
+
+
+def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:
+    """Return one action per SKU. All of them apply, each if its SKU's stock is wrong."""
+    quantities = Counter[str]()
+    for item in units:
+        quantities[item.sku] += item.quantity
+    action = Action(name, warehouse=warehouse, when=Condition.STOCK_IS_WRONG, then_dismiss=True)
+    return [replace(action, sku=sku, quantity=quantity) for sku, quantity in quantities.items()]
+
+
+def _awaits_charge(view: OrderView, check: Check) -> bool:
+    """Return whether another item asks what to do about the units. Only charged units can be claimed."""
+    is_unpaid = common_units(check.request.units, unbilled_surplus(view).get(check.parcel, ()))
+    return bool(is_unpaid) and unbilled_key(view, check.parcel) not in view.process.dismissed
+
+
+def _claimable(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
+    """Return those of the added units that are charged and in no claim."""
+    claimed = view.returns.claimed(number)
+    parcel = view.fulfillments[number]
+    charged = common_units(added_units(parcel), parcel.units) if parcel.handed_over else ()
+    unclaimed = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
+    return common_units(units, unclaimed)
+
+
+def _claims(view: OrderView, check: Check) -> list[Action]:
+    """Return the ways to compensate for added units that a shipped parcel may have lacked, unless that is done."""
+    units = _claimable(view, check.parcel, check.request.units)
+    if not units:
+        return []
+    reship = Action(
+        ActionName.RESHIP_PARCEL,
+        view.order_id,
+        parcel=check.parcel,
+        units=units,
+        reason="lost",
+        when=Condition.PARCEL_LACKED_UNITS,
+        then_dismiss=True,
+    )
+    return [reship, replace(reship, name=ActionName.REFUND_PARCEL)]
+
+
+def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Action, ...]]:
+    """Like `explain`, for a parcel that changed or was cancelled after it was recorded as packed."""
+    parcel = view.fulfillments[number]
+    actions = (  # no dismissal, because stock counts would keep relying on the outdated record
+        Action(ActionName.UNPACK_PARCEL, view.order_id, parcel=number),
+        Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, when=Condition.PARCEL_LEFT),
+    )
+    if parcel.stood_down:
+        problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
+        return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", actions
+    surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
+    steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    problem = f"Parcel {number} changed after it was packed: {' and '.join(steps) or 'replace its label'}"
+    return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", actions
+
+
+_IF_IT_LEFT = "If it has left, report all units in it."
+_REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
+_SWAP_ACTION = (
+    "Correct the contents, and the stock if a count missed the removed units.{label} Then dismiss this item, or scan "
+    f"the parcel on the Pack page. {_IF_IT_LEFT}"
+)
+_COUNT_ACTION = (
+    "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
+)
+_SHORTAGE_ACTION = (
+    "Look for the parcel. If it ships with these units, report all units in it, so that they do not ship again. "
+    "Otherwise, add any units that you unpack to the stock and dismiss this item."
+)
+_REMOVAL_ACTION = (
+    "Take the units out, and correct the stock if a count missed them.{label} Then dismiss this item. If they have "
+    "left, report all units in the parcel."
+)
+_ADDITION_ACTION = (
+    "Put the units in.{label} Then dismiss this item. If the parcel has left without them, report the units that it "
+    "contained, so that the others ship separately."
+)
+_SHIPPED_ADDITION_ACTION = (
+    "The units are recorded as shipped. If the parcel lacked them, reship or refund as lost those that are charged, "
+    "and correct the stock. Then dismiss this item."
+)
+_LACKING_ACTION = "Reship or refund the units as lost, and correct the stock. Then dismiss this item."
+_UNPAID_ADDITION_ACTION = "The units are unpaid. First resolve the parcel's unpaid goods, then return to this item."
+_DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
+_UNDEDUCTED_ACTION = (
+    "If the recorded stock still includes these units, write them off; if only some, count it. Then dismiss this item. "
+    "The stock report shows the units as a write-off, not as shipped."
+)
+
+
+def _shortage(number: int, units: str, parcel: Fulfillment) -> str:
+    told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
+    return f"A write-off took {units} from parcel {number}, which may already be packed{told}"

@@ -1,0 +1,53 @@
+"""Decide when to ask the carrier whether the label of an unshipped parcel was scanned or voided.
+
+Each label check runs as a job of the tracking step. If a check fails and goes to the dead-letter queue, the order
+continues without that check.
+"""
+
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.ordinals import final_label_check_ordinal, label_poll_ordinal
+from orderwright.domain.streams import order_stream
+
+
+def poll_ordinals(view: OrderView, number: int) -> list[int]:
+    """Return the ordinals of the jobs that poll the parcel's labels.
+
+    Staff may have used a label before it was replaced or cancelled, so such labels are polled too. That is unnecessary
+    with a warehouse service, which confirms that the parcel has not left.
+    """
+    parcel = view.fulfillments[number]
+    if parcel.handed_over or parcel.sent_anyway:
+        return []
+    by_staff = parcel.created is not None and parcel.created.sender == "person"
+    return [
+        label_poll_ordinal(index)
+        for index, label in enumerate(parcel.voidable_labels)
+        if (by_staff or parcel.uses_label(label)) and not _is_finished(view, number, label_poll_ordinal(index))
+    ]
+
+
+def final_check_ordinal(view: OrderView, number: int) -> int | None:
+    """Return the ordinal of the check that must finish before the parcel is cancelled or gets a new label, if any.
+
+    The same check precedes the new allocation of units that a write-off took from a parcel that may be packed.
+
+    The ordinal changes with every order event, so the result of the check is newer than the requested change.
+    """
+    parcel = view.fulfillments[number]
+    if not parcel.voidable or parcel.open or parcel.has_left():
+        return None
+    if (parcel.picking or parcel.stood_down) and not awaits_reallocation(view, number):
+        return None
+    ordinal = final_label_check_ordinal(view.versions[order_stream(view.order_id)])
+    return None if _is_finished(view, number, ordinal) else ordinal
+
+
+def awaits_reallocation(view: OrderView, number: int) -> bool:
+    """Return whether a write-off took units from the packed parcel, and the order has not been planned since."""
+    return view.order.planned_at is None and any(c.cause == "shortage" for c in view.fulfillments[number].checks)
+
+
+def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:
+    key = (Step.DELIVER, number, ordinal)
+    return key in view.process.done or key in view.process.failed

@@ -1,0 +1,149 @@
+"""The steps that call the carrier: buy a label, hand over the parcel, and request a refund for an unused label."""
+
+from datetime import datetime, timedelta
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain import stock as stocks
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.core.context import (
+    Context,
+    StepResult,
+    external_call,
+    idempotency_key,
+    on_fulfillment,
+    on_payment,
+    on_stock,
+    parcel_stock,
+    unexpected_response,
+    with_hold,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.steps import expires_too_soon
+from orderwright.domain.process.scheduling import awaits_capture
+from orderwright.domain.process.shipping.label_requests import label_request
+from orderwright.domain.streams import fulfillment_id
+
+
+def _pending_since(view: OrderView, key: JobKey) -> datetime | None:
+    parcel = view.fulfillments[key.part]
+    return parcel.open_since if parcel.open else None
+
+
+def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Request a label. A retry uses the same address as the first attempt."""
+    parcel, order = view.fulfillments[key.part], view.order
+    address = parcel.address if parcel.open else order.address
+    changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    request = label_request(
+        view,
+        key=idempotency_key(changes, parcel.open_key),
+        parcel_id=parcel_id,
+        warehouse=parcel.created.warehouse if parcel.created else "",
+        address=address,
+        units=parcel.units,
+        details=parcel.details,
+    )
+    since = _pending_since(view, key) if context.policy.label_keys_expire else None
+    return external_call(changes, request, since, context)
+
+
+def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.LabelBought():
+            bought = fulfillments.RecordLabel(
+                tracking=response.tracking,
+                carrier=response.carrier,
+                cost=response.cost,
+                at=context.now,
+                followed=response.followed,
+                tracking_url=response.tracking_url,
+                voidable=response.voidable,
+                paper_forms=response.paper_forms,
+            )
+            return StepResult(changes=on_fulfillment(view, key.part, bought))
+        case outside.Refused(code=code):
+            rejected = fulfillments.RecordLabelRefused(code=code, at=context.now)
+            explained = code.startswith((outside.MISSING_DATA, outside.LABEL_UNAVAILABLE))
+            reason = HoldReason.SHIPPING_LABEL if explained else HoldReason.INCORRECT_ADDRESS
+            hold = PlaceHold(reason=reason, note=f"label refused ({code})", by="carrier", at=context.now)
+            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
+        case _:
+            raise unexpected_response(key, response)
+
+
+def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    if not view.fulfillments[key.part].open and (deferral := defer_until_payable(view, context)) is not None:
+        return deferral
+    changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
+    request = outside.HandOverParcel(
+        key=idempotency_key(changes, view.fulfillments[key.part].open_key),
+        tracking=view.fulfillments[key.part].tracking or "",
+    )
+    return external_call(changes, request, _pending_since(view, key), context)
+
+
+def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
+    """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
+
+    The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
+    process manager does not know that their parcels must wait.
+    """
+    if expires_too_soon(view, context):
+        changes = on_payment(view, payments.RecordExpiring(at=context.now))
+        return StepResult(changes=changes, again_after=None if changes else _payment_poll_delay(view, context))
+    needs_capture = view.payment.remainder() > 0 and not view.payment.taken
+    if context.policy.one_capture and needs_capture and awaits_capture(view):
+        return StepResult(again_after=_payment_poll_delay(view, context))
+    return None
+
+
+def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
+    """Return a delay that grows with the age of the pending payment operation, which can take days."""
+    started_at = view.payment.open.started_at if view.payment.open else context.now
+    return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
+
+
+def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    match response:
+        case outside.ParcelAccepted(scan_id=scan_id):
+            accepted = fulfillments.RecordHandOver(scan_id=scan_id, at=context.now)
+            changes = on_fulfillment(view, key.part, accepted)
+            if changes:
+                for stream in sorted(parcel_stock(view, key.part)):
+                    changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
+            return StepResult(changes=changes)
+        case outside.Refused(code=code):
+            rejected = fulfillments.RecordHandOverRefused(code=code, at=context.now)
+            hold = PlaceHold(reason=HoldReason.OTHER, note=f"hand-over refused ({code})", by="carrier", at=context.now)
+            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
+        case _:
+            raise unexpected_response(key, response)
+
+
+_MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(hours=1)
+
+
+def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    refund = fulfillments.StartLabelRefund(at=context.now, address=view.order.address)
+    changes = on_fulfillment(view, key.part, refund)
+    parcel = view.fulfillments[key.part]
+    request = outside.RefundLabel(
+        key=idempotency_key(changes, parcel.open_key), tracking=parcel.spare or parcel.tracking or ""
+    )
+    return external_call(changes, request, _pending_since(view, key), context)
+
+
+def conclude_refund_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.LabelRefunded():
+            command = fulfillments.RecordLabelRefund(at=context.now)
+        case outside.Refused(code=code):
+            command = fulfillments.RecordLabelRefund(at=context.now, refused=code)
+        case _:
+            raise unexpected_response(key, response)
+    return StepResult(changes=on_fulfillment(view, key.part, command))

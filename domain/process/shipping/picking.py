@@ -1,0 +1,242 @@
+"""The steps that send a pick request to a warehouse, poll the request's status, and cancel the request.
+
+A pick request asks the warehouse to pick and ship one parcel.
+
+If the shop's own staff pick the parcel, these steps call no external service. Staff then report shipments and missing
+units manually.
+"""
+
+from collections.abc import Sequence
+from datetime import timedelta
+
+from msgspec.structs import replace
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import rest_of_bundles
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    after,
+    by_sku,
+    external_call,
+    idempotency_key,
+    on_fulfillment,
+    on_order,
+    on_payment,
+    on_stock,
+    release,
+    require_placed,
+    unexpected_response,
+    with_hold,
+)
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.steps import expires_too_soon
+from orderwright.domain.process.scheduling import LIST_RECHECK
+from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
+from orderwright.domain.process.shipping.parcels import defer_until_payable
+from orderwright.domain.streams import fulfillment_id, stock_stream
+from orderwright.domain.values import Units, add_units
+
+WAREHOUSE = "warehouse"
+SHORT_PICK = "short pick"
+POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
+
+
+def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Ask the warehouse service to ship the parcel, or add it to the pick list."""
+    parcel, placed = view.fulfillments[key.part], require_placed(view)
+    if not parcel.open and (deferral := defer_until_payable(view, context)) is not None:
+        return deferral
+    due = context.now + context.policy.pick_within
+    start = fulfillments.StartPick(due=due, at=context.now, address=view.order.address)
+    if parcel.created and parcel.created.sender in {"person", "customer"}:
+        listed = fulfillments.RecordPick(at=context.now)
+        return StepResult(changes=on_fulfillment(view, key.part, start, listed, *_still_ready(view, parcel, context)))
+    changes = on_fulfillment(view, key.part, start)
+    request = outside.PickParcel(
+        key=idempotency_key(changes, parcel.open_key),
+        fulfillment_id=fulfillment_id(key.order_id, key.part),
+        warehouse=parcel.created.warehouse if parcel.created else "",
+        person=(*view.order.former_people, placed.person)[after(view, changes).fulfillments[key.part].address],
+        units=parcel.units,
+        service=placed.service,
+        tracking=parcel.tracking or pickup_reference(view, key.part),
+        due=due if changes else parcel.due or due,
+        buy_label=parcel.buys_label(),
+        service_name=parcel.service_name(),
+    )
+    return external_call(changes, request, parcel.open_since, context)
+
+
+def _still_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> list[fulfillments.ReportReady]:
+    """Return the command that keeps a pickup ready if only an edit stopped it, and its contents are the same."""
+    ready = parcel.last_ready
+    if ready is None or parcel.units != parcel.ready_units:
+        return []
+    was_edited = any(edit.request.at >= ready.at for edit in view.order.edits)
+    was_held = any(hold.at >= ready.at for hold in view.order.all_holds)
+    return [fulfillments.ReportReady(due=ready.due, by="edit", at=context.now)] if was_edited and not was_held else []
+
+
+def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.PickAccepted(reference=reference):
+            command = fulfillments.RecordPick(reference=reference, at=context.now)
+            return StepResult(changes=on_fulfillment(view, key.part, command))
+        case outside.PickShort(missing=missing):
+            rejected = fulfillments.RecordPick(refused="short", at=context.now)
+            return StepResult(changes=_apply_reported_shortage(view, key.part, missing, rejected, context))
+        case outside.Refused(code=code):
+            rejection = on_fulfillment(view, key.part, fulfillments.RecordPick(refused=code, at=context.now))
+            if rejection and _can_route_again(view, key.part, context):
+                return StepResult(changes=rejection + _route_again(after(view, rejection), key.part, context))
+            hold = PlaceHold(reason=HoldReason.OTHER, note=f"pick refused ({code})", by=WAREHOUSE, at=context.now)
+            return StepResult(changes=with_hold(view, rejection, hold))
+        case _:
+            raise unexpected_response(key, response)
+
+
+def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
+    """Return whether a refused parcel could go to another service. A pickup stays where the customer expects it."""
+    parcel, setups = view.fulfillments[number], context.policy.warehouse_setups.values()
+    has_own_services = parcel.service_name() or any(setup.own_service for setup in setups)
+    origin = parcel.created.warehouse if parcel.created else ""
+    has_other = any(warehouse.id != origin for warehouse in context.warehouses)
+    return bool(has_own_services) and has_other and not (parcel.is_pickup() or view.order.is_ending())
+
+
+def _route_again(view: OrderView, number: int, context: Context) -> Changes:
+    """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now, excludes="warehouse")
+    return (
+        on_fulfillment(view, number, fulfillments.StandDown(reason="refused", at=context.now))
+        + on_order(view, reduce)
+        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+    )
+
+
+def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Replace an expiring authorization, or poll the warehouse service. Manual shipments are reported by staff."""
+    parcel = view.fulfillments[key.part]
+    if expires_too_soon(view, context) and (changes := on_payment(view, payments.RecordExpiring(at=context.now))):
+        return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
+    if parcel.pick:
+        return StepResult(request=outside.FollowPick(reference=parcel.pick, service_name=parcel.service_name()))
+    return StepResult(again_after=LIST_RECHECK)
+
+
+def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.PickStatus):
+        raise unexpected_response(key, response)
+    parcel = view.fulfillments[key.part]
+    if parcel.open:
+        return StepResult()  # a pick cancellation is pending, and its response takes precedence
+    match response.status:
+        case "picking":
+            since = parcel.picking_since or context.now
+            return StepResult(again_after=_poll_interval(context.now - since))
+        case "shipped":
+            return StepResult(
+                changes=record_shipped(
+                    view, key.part, context, tracking=response.tracking, carrier=response.carrier, by=WAREHOUSE
+                )
+            )
+        case "short":
+            withdrawn = fulfillments.WithdrawPick(at=context.now)
+            return StepResult(changes=_apply_reported_shortage(view, key.part, response.missing, withdrawn, context))
+
+
+def _poll_interval(waiting: timedelta) -> timedelta:
+    """Return the polling interval, which grows with the time spent waiting."""
+    return next((interval for interval in POLL_INTERVALS if waiting < interval * 20), POLL_INTERVALS[-1])
+
+
+def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    parcel = view.fulfillments[key.part]
+    start = fulfillments.StartStandDown(at=context.now)
+    if not parcel.pick:
+        return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordStandDown(at=context.now)))
+    changes = on_fulfillment(view, key.part, start)
+    request = outside.StandDownPick(
+        key=idempotency_key(changes, parcel.open_key), reference=parcel.pick, service_name=parcel.service_name()
+    )
+    return external_call(changes, request, parcel.open_since if parcel.open else None, context)
+
+
+def conclude_stand_down(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
+        case outside.PickStoodDown():
+            command = fulfillments.RecordStandDown(at=context.now)
+        case outside.Refused(code=code):
+            command = fulfillments.RecordStandDown(refused=code, at=context.now)
+        case _:
+            raise unexpected_response(key, response)
+    return StepResult(changes=on_fulfillment(view, key.part, command))
+
+
+def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
+    """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
+
+    An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off. If the
+    stock is not tracked, the order avoids the SKU at this warehouse instead. The other components of an incomplete
+    bundle leave the parcel too, and stay in stock.
+    """
+    parcel = require_parcel(view, number)
+    missing = units_in(parcel.units, missing)
+    intact = rest_of_bundles(require_placed(view).bundles, missing)
+    removed = add_units(missing, intact)
+    parcel_id = fulfillment_id(view.order_id, number)
+    warehouse = parcel.created.warehouse if parcel.created else ""
+    report = fulfillments.ReportShortPick(units=removed, cause=SHORT_PICK, by=by, at=context.now, intact=intact)
+    changes = on_fulfillment(view, number, report)
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
+    if parcel.is_untracked():
+        return changes + on_order(view, replace(reduce, excludes="skus"))
+    changes += on_order(view, reduce)
+    changes += release(warehouse, parcel_id, missing, context)
+    for sku in sorted(by_sku(missing)):
+        stream = stock_stream(warehouse, sku)
+        write_off = stocks.Adjust(
+            quantity=-context.stock[stream].unallocated(), reason=SHORT_PICK, by=by, at=context.now
+        )
+        changes += on_stock(context, stream, write_off)
+    return changes + release(warehouse, parcel_id, intact, context)
+
+
+def _apply_reported_shortage(
+    view: OrderView, number: int, missing: Sequence[Units], command: fulfillments.FulfillmentCommand, context: Context
+) -> Changes:
+    """Apply a warehouse service's short pick, ignoring units removed from the parcel since the request."""
+    changes = on_fulfillment(view, number, command)
+    view = after(view, changes)
+    parcel = view.fulfillments[number]
+    contents = {units.line: units.quantity for units in parcel.units}
+    still_missing = [
+        replace(item, quantity=min(item.quantity, contents[item.line])) for item in missing if item.line in contents
+    ]
+    return (
+        changes + record_short_pick(view, number, still_missing, WAREHOUSE, context)
+        if changes and still_missing
+        else changes
+    )
+
+
+def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the requested units with their SKUs. Raises `CommandRefused` if the parcel contains fewer."""
+    contents = {units.line: units for units in parcel}
+    for units in requested:
+        if units.line not in contents or units.quantity > contents[units.line].quantity:
+            quantity = contents[units.line].quantity if units.line in contents else 0
+            raise CommandRefused(
+                f"the parcel contains {quantity} unit(s) of line {units.line}, not {units.quantity}", field="line"
+            )
+    return tuple([Units(line=item.line, sku=contents[item.line].sku, quantity=item.quantity) for item in requested])

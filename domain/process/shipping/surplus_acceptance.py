@@ -1,0 +1,86 @@
+"""Accept units that left unplanned as a shipment of the order, so that they are charged and do not ship again.
+
+A worker accepts the units that the order still has to ship. As for a cancellation, it first asks the warehouse and the
+carrier about the other parcels. An operator can accept cancelled units, also after the order has closed.
+"""
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment, on_order, on_payment
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
+from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
+from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus, reason_not_to_collect
+from orderwright.domain.process.stock.allocation import end_plans
+from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Units
+
+
+def accept_owed(view: OrderView, context: Context) -> Changes:
+    """Accept one parcel's surplus in place of unshipped units. The order must have no pending external calls."""
+    source, units = next(iter(owed_surplus(view).items()))
+    _, changes = accept_units(view, source, units, context, was_cancelled=False)
+    return changes + _renew_authorization(after(view, changes), context)
+
+
+def accept_cancelled(
+    view: OrderView, how: payments.Settlement | None, context: Context, *, by: str, note: Note
+) -> Changes:
+    """Accept the cancelled surplus, and charge for it unless `how` settles it. Raises `CommandRefused`."""
+    if view.payment.open or any(parcel.open for parcel in view.fulfillments.values()):
+        raise CommandRefused("the order is waiting for the response to an earlier request; try again later")
+    if reason := reason_not_to_collect(view, charge=how is None):
+        raise CommandRefused(reason)
+    changes: Changes = ()
+    for source, units in cancelled_surplus(view).items():
+        number, accepted = accept_units(after(view, changes), source, units, context, was_cancelled=True)
+        changes += accepted
+        if how:
+            current = after(view, changes)
+            settled = payments.SettleParcel(
+                fulfillment_id=fulfillment_id(view.order_id, number),
+                amount=parcel_value(current, number),
+                how=how,
+                by=by,
+                note=note,
+                at=context.now,
+                was_cancelled=True,
+            )
+            changes += on_payment(current, settled)
+    return changes if how else changes + _renew_authorization(after(view, changes), context)
+
+
+def accept_units(
+    view: OrderView, source: int, units: tuple[Units, ...], context: Context, *, was_cancelled: bool
+) -> tuple[int, Changes]:
+    """Return the parcel that gets the units. A parcel is captured once, so one that has a shipment needs a new one."""
+    parcel, now = view.fulfillments[source], context.now
+    created, report = parcel.created, parcel.sent_report
+    assert created is not None and report is not None  # noqa: S101, PT018 - the parcel has surplus
+    number = max(view.fulfillments) + 1 if parcel.handed_over else source
+    added = orders.Assignment(
+        fulfillment_id=fulfillment_id(view.order_id, number), warehouse=created.warehouse, units=units
+    )
+    extend = orders.ExtendAssignment(added=added, was_cancelled=was_cancelled, handed_over=view.handed_over(), at=now)
+    changes = on_order(view, extend)
+    create = WarehouseSetup.of(created).create(view.order_id, added, now)
+    accepted = fulfillments.ShipmentAccepted(
+        units=units, source=source, tracking=report.tracking, carrier=report.carrier, left_at=report.at, at=now
+    )
+    commands: list[fulfillments.FulfillmentCommand] = [create, fulfillments.Record(event=accepted)]
+    if parcel.delivered or parcel.is_pickup():
+        commands.append(fulfillments.RecordDelivered(at=parcel.delivered_at or report.at))
+    ended = () if was_cancelled else end_plans(view, changes, context)  # cancelled units have no plans
+    return number, changes + on_fulfillment(view, number, *commands) + ended
+
+
+def _renew_authorization(view: OrderView, context: Context) -> Changes:
+    """Request a new authorization if the current one was released or does not cover the accepted units."""
+    payment = view.payment
+    usable = 0 if payment.closed_by_capture else payment.remainder()
+    if outstanding_value(view).amount <= usable or (payment.lapsed and not view.order.closed):
+        return ()
+    return on_payment(view, payments.AskAgain(at=context.now, always=True))

@@ -1,0 +1,117 @@
+"""The tracking step: ask the carrier for the status of a parcel.
+
+For a shipped parcel, the step tracks the delivery. For a parcel that is not yet recorded as shipped, the step checks
+whether the label was scanned or voided.
+"""
+
+from datetime import timedelta
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import outside
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.core.context import (
+    Changes,
+    Context,
+    StepResult,
+    on_box,
+    on_fulfillment,
+    parcel_stock,
+    unexpected_response,
+    with_hold,
+)
+from orderwright.domain.process.core.events import StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.ordinals import checked_label_index, is_final_label_check, is_label_check
+from orderwright.domain.process.shipping.departures import record_shipped
+from orderwright.domain.process.shipping.label_check_scheduling import final_check_ordinal, poll_ordinals
+from orderwright.domain.streams import process_stream
+
+CANCELLED_LABEL_POLL_PERIOD = timedelta(days=7)
+"""A carrier's first scan can come days after the parcel left the warehouse."""
+TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1))
+
+
+def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Request the tracking status. An untracked parcel is assumed to be delivered after `Policy.unheard_of`."""
+    if is_label_check(key.ordinal):
+        return StepResult(request=outside.TrackParcel(tracking=_checked_label(view, key).tracking))
+    parcel = view.fulfillments[key.part]
+    if parcel.accepted and parcel.accepted.source != key.part and view.fulfillments[parcel.accepted.source].under_way():
+        return StepResult(again_after=TRACKING_INTERVALS[-1])  # the original parcel's job records the box's outcome
+    if (parcel.followed and parcel.tracking) or parcel.left_at is None:
+        return StepResult(request=outside.TrackParcel(tracking=parcel.tracking or ""))
+    remaining = parcel.left_at + context.policy.unheard_of - context.now
+    if remaining > timedelta(0):
+        return StepResult(again_after=remaining)
+    return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
+
+
+def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.ParcelStatus):
+        raise unexpected_response(key, response)
+    if is_label_check(key.ordinal):
+        return _conclude_label_check(view, key, response, context)
+    if _may_have_left_with_old_label(view.fulfillments[key.part], response, context):
+        return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
+    at = max(response.at, view.fulfillments[key.part].left_at or response.at)  # no outcome precedes the hand-over
+    match response.status:
+        case "voided":  # the carrier may still deliver the parcel
+            changes = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
+            return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
+        case "in_transit":
+            since = min(response.at, view.fulfillments[key.part].left_at or response.at)
+            return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
+        case "delivered":
+            return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=at)))
+        case fate:
+            return StepResult(changes=on_box(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
+
+
+def _may_have_left_with_old_label(
+    parcel: fulfillments.Fulfillment, response: outside.ParcelStatus, context: Context
+) -> bool:
+    """Return whether staff shipped a relabeled parcel `Policy.unheard_of` ago, and its new label was never scanned."""
+    was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
+    is_overdue = parcel.left_at is not None and context.now >= parcel.left_at + context.policy.unheard_of
+    return was_relabeled and is_overdue and response.status in {"in_transit", "voided"} and not response.scanned
+
+
+def tracking_interval(in_transit: timedelta) -> timedelta:
+    """Return the polling interval, which grows with the time in transit."""
+    for interval in TRACKING_INTERVALS:
+        if in_transit < interval * 20:
+            return interval
+    return TRACKING_INTERVALS[-1]
+
+
+def stock_to_ship(view: OrderView, number: int) -> set[str]:
+    """Return the stock streams that a carrier scan would change. Tracking a shipped parcel locks no stock."""
+    parcel = view.fulfillments.get(number)
+    return parcel_stock(view, number) if parcel and not parcel.has_left() else set()
+
+
+def _checked_label(view: OrderView, key: JobKey) -> fulfillments.LabelPurchased:
+    return view.fulfillments[key.part].voidable_labels[checked_label_index(key.ordinal)]
+
+
+def _conclude_label_check(view: OrderView, key: JobKey, response: outside.ParcelStatus, context: Context) -> StepResult:
+    """Record a scanned parcel as shipped, or hold the order if a person voided the label."""
+    if key.ordinal not in {*poll_ordinals(view, key.part), final_check_ordinal(view, key.part)}:
+        return StepResult()  # the order changed during the request
+    parcel, label, now = view.fulfillments[key.part], _checked_label(view, key), context.now
+    if response.scanned and not parcel.pick:  # a warehouse service reports its own picks, including missing units
+        if parcel.open:
+            return StepResult(again_after=timedelta(minutes=1))
+        shipped = record_shipped(view, key.part, context, by="carrier", tracking=label.tracking, carrier=label.carrier)
+        return StepResult(changes=shipped)
+    changes: Changes = ()
+    if response.status == "voided" and parcel.uses_label(label):
+        # The person who voided the label may have bought another, so an operator decides whether to replace it.
+        hold = PlaceHold(reason=HoldReason.SHIPPING_LABEL, note="label voided at the provider", by="carrier", at=now)
+        changes = with_hold(view, on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=now)), hold)
+    expired = parcel.cancelled_at is not None and now >= parcel.cancelled_at + CANCELLED_LABEL_POLL_PERIOD
+    if is_final_label_check(key.ordinal) or expired:
+        done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not scanned", at=now)
+        return StepResult(changes=(*changes, (process_stream(key.order_id), (done,))))
+    return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])

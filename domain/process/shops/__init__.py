@@ -1,0 +1,1 @@
+"""Rules for orders that an online shop changed after Orderwright imported them."""

@@ -1,0 +1,39 @@
+"""Decide whether an operator must review an imported order that was later changed in the online shop."""
+
+from orderwright.domain.process.core.context import require_placed
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected
+
+UNPAID_SUFFIX = " (unpaid at import)"
+"""The suffix of `SettledElsewhere.by` for an order that was imported unpaid. It is stored, so it must never change."""
+
+
+def can_still_ship(view: OrderView) -> bool:
+    """Return whether the order has goods that a hold could stop."""
+    return view.has_unshipped_goods() and not view.order.is_ending()
+
+
+def has_shipped(view: OrderView) -> bool:
+    """Return whether any physical goods have left or certainly will."""
+    shipped = view.handed_over()
+    return any(part.warehouse and part.fulfillment_id in shipped for part in view.order.assignments)
+
+
+def needs_review(view: OrderView, change: ShopChange) -> bool:
+    """Return False for a change that is expected, such as the shop recording Orderwright's own shipment."""
+    if not can_still_ship(view):
+        return change in {ShopChange.CANCELLED, ShopChange.EDITED} and has_shipped(view)
+    if change is ShopChange.UNPAID:
+        return not any(part.by.endswith(UNPAID_SUFFIX) for part in require_placed(view).settled)
+    return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))
+
+
+def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
+    """Return, by item key, the conflicts with a connected shop that neither a release nor a dismissal has ended."""
+    conflicts = {f"conflict-{number}": event for number, event in enumerate(view.process.shop.conflicts, 1)}
+    return {
+        key: event
+        for key, event in conflicts.items()
+        if key not in view.process.dismissed and (not event.hold or event.hold in view.order.holds)
+    }

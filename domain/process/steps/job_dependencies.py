@@ -1,0 +1,60 @@
+"""Name the external service that a job calls, and select jobs by that name.
+
+Each name has its own circuit breaker, call pool and retry budget. Most jobs use the `dependency` of their step, such as
+`payment`. A job can instead name one of several services of that kind, such as `warehouse:acme`.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobRow, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+
+KINDS_WITH_NAMES = frozenset({"warehouse", "step"})
+"""The values of `StepDefinition.dependency` whose jobs may name a dependency, as `KIND:NAME`."""
+BUILT_IN_DEPENDENCIES = tuple(sorted(set(DEPENDENCY.values()) - {"step"}))
+"""The dependencies of every installation."""
+
+
+def dependency_of(job: Job | DesiredJob | JobRow) -> str:
+    """Return the external service that the job calls, or an empty string."""
+    return job.dependency or DEPENDENCY.get(job.key.step, "")
+
+
+class JobFilter(list[Step]):
+    """A list of steps that selects only some of their jobs. A plain sequence of steps selects all of them.
+
+    `only` is the required value of a job's `dependency` field, or None. `excluded` lists values of that field, and the
+    steps whose jobs are excluded if the field is empty.
+    """
+
+    def __init__(self, steps: Iterable[Step], *, only: str | None = None, excluded: Iterable[str] = ()) -> None:
+        super().__init__(steps)
+        self.only = only
+        self.excluded = sorted(excluded)
+
+    @classmethod
+    def of(cls, steps: Sequence[Step]) -> "JobFilter":
+        """Return `steps` as a filter."""
+        return steps if isinstance(steps, JobFilter) else cls(steps)
+
+    def matches(self, job: JobRow) -> bool:
+        """Return whether the filter selects the job. The job queue's SQL applies the same test."""
+        step = job.key.step
+        return step in self and self.only in {None, job.dependency} and (job.dependency or step) not in self.excluded
+
+
+def jobs_calling(dependency: str, steps: Iterable[Step] = Step) -> JobFilter:
+    """Select the jobs of these steps that call the service."""
+    kind, _, name = dependency.partition(":")
+    return JobFilter(sorted(step for step in steps if DEPENDENCY.get(step) == kind), only=dependency if name else "")
+
+
+def jobs_not_calling(dependencies: Collection[str], steps: Iterable[Step] = Step) -> JobFilter:
+    """Select the jobs of these steps that call none of the services."""
+    if not dependencies:
+        return JobFilter(steps)
+    blocked = {step for step, kind in DEPENDENCY.items() if kind in dependencies}
+    return JobFilter(
+        (step for step in steps if step not in blocked or DEPENDENCY[step] in KINDS_WITH_NAMES),
+        excluded=[*blocked, *(name for name in dependencies if ":" in name)],
+    )
