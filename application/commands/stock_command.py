@@ -53,6 +53,8 @@ class StockCommand(ABC):
     records: ClassVar[type[Any]]
     explanations: ClassVar[tuple[str, ...]] = ()
     """The fields in which a repeat may differ. Its result says that the first values are kept."""
+    delays_allocation: ClassVar[bool] = False
+    """Whether backorders wait for the consolidation window before they get the command's units."""
 
     warehouse: str
     sku: str

@@ -22,7 +22,6 @@ from orderwright.application.commands.stock_command import StockBatchCommand, St
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
-from orderwright.application.stock.commands import ReceiveStock
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -50,7 +49,8 @@ class StockHandler:
         duplicate = CommandResult(status=Status.DUPLICATE, notice=kept)
         if not (missing := self._not_booked(parts)):
             return duplicate, ()
-        delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
+        is_delayed = isinstance(command, StockCommand) and command.delays_allocation
+        delay = self.policy.consolidation_window if is_delayed else timedelta(0)
         try:
             booking = self._book(missing, delay, expect)
         except CommandRefused:

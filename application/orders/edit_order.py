@@ -31,7 +31,7 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.capture_amounts import value_remaining
 from orderwright.domain.process.payments.forecast import to_refund, to_release
-from orderwright.domain.process.scheduling import release_date
+from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream
 from orderwright.domain.values import Money, by_line, subtract_units

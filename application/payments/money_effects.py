@@ -12,7 +12,7 @@ from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.payments.balance import balance, refunds_due
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund, to_release
-from orderwright.domain.process.scheduling import defers_capture
+from orderwright.domain.process.payments.timing import defers_capture
 from orderwright.domain.values import Money, Units
 
 

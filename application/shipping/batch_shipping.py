@@ -24,9 +24,9 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import OrderView, mark_shipped
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
-from orderwright.domain.process.shipping.goods_checks import CONTENT_CAUSES, questioned_units
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money
 

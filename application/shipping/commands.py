@@ -23,10 +23,11 @@ from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
+from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, parcel_stock
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.shipping import departures, picking
-from orderwright.domain.process.shipping.goods_checks import questioned_units, shipping_notice
+from orderwright.domain.process.shipping.goods_checks import shipping_notice
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
 from orderwright.domain.shipping import HS_CODE_PATTERN, CustomsEntry, Size
 from orderwright.domain.values import by_line

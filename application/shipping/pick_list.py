@@ -16,9 +16,9 @@ from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.goods_checks import questioned_units
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.values import Address, Units, by_line, subtract_units
 

@@ -91,6 +91,7 @@ class ReceiveStock(StockQuantityCommand):
 
     operation = "receive"
     records = stocks.StockReceived
+    delays_allocation = True
 
     delivery: str
     part: str = ""

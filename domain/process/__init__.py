@@ -19,12 +19,13 @@ from orderwright.domain.process.core.events import (
     StepRetried,
     StepSucceeded,
 )
+from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, Process, evolve_process, extend
 from orderwright.domain.process.core.ordinals import Template
 from orderwright.domain.process.core.pending_calls import awaited, is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.manager import failures, is_stuck, react
-from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, awaits_capture, ended_unseen, to_capture
+from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, to_capture
 from orderwright.domain.streams import (
     fulfillment_id,
     fulfillment_stream,

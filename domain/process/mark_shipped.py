@@ -7,6 +7,7 @@ from orderwright.domain import order as orders
 from orderwright.domain.bundles import loose_components, require_whole, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import editing
+from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -23,7 +24,7 @@ from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.manager import failures
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.shipping.departures import record_shipped, require_parcel
-from orderwright.domain.process.shipping.goods_checks import added_units, questioned_units
+from orderwright.domain.process.shipping.goods_checks import added_units
 from orderwright.domain.process.shipping.picking import units_in
 from orderwright.domain.process.stock.allocation import create_parcel
 from orderwright.domain.streams import fulfillment_id

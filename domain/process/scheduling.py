@@ -11,7 +11,16 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
-from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
+from orderwright.domain.process.core.jobs import (
+    AUTHORIZATION,
+    EDIT,
+    LIST_RECHECK,
+    REFUND_APPROVAL,
+    SURPLUS,
+    DesiredJob,
+    JobKey,
+    Step,
+)
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.ordinals import (
     ReturnEmail,
@@ -27,8 +36,17 @@ from orderwright.domain.process.custom_steps.progress import are_all_done, await
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import refunds_due
-from orderwright.domain.process.payments.capture_amounts import has_credit, parcel_value
+from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import delays_capture
+from orderwright.domain.process.payments.timing import (
+    awaits_capture,
+    defers_capture,
+    ended_unseen,
+    first_authorization_due,
+    release_date,
+    sync_ordinal,
+    to_capture,
+)
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.label_check_scheduling import (
     awaits_reallocation,
@@ -37,17 +55,8 @@ from orderwright.domain.process.shipping.label_check_scheduling import (
 )
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.returns.state import ReturnStatus
-from orderwright.domain.streams import fulfillment_id, fulfillment_number, payment_stream
+from orderwright.domain.streams import fulfillment_id, fulfillment_number
 
-AUTHORIZATION = 1
-"""The `part` of `expire` jobs for authorizations. Those for holds use part 0."""
-REFUND_APPROVAL = 1
-"""The `part` of `void` jobs that approve an automatic refund."""
-SURPLUS = 1
-"""The `part` of `cancel` jobs that cancel the plans for units which have left in another parcel."""
-EDIT = 2
-"""The `part` of `cancel` jobs that apply or refuse an edit."""
-LIST_RECHECK = timedelta(hours=1)
 PENDING_REFUND_RECHECK = timedelta(hours=6)
 
 
@@ -106,7 +115,7 @@ def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozense
     """Add the jobs of the custom steps. The order closes only after all of them, including their undos."""
     close = _job(view, Step.CLOSE)
     can_close = close in jobs
-    custom = frozenset(custom_step_jobs(view, can_close=can_close))
+    custom = frozenset(custom_step_jobs(view, can_close=can_close, has_owed_surplus=bool(owed_surplus(view))))
     return jobs - {close} | custom if custom or (can_close and blocks(view, "close")) else jobs
 
 
@@ -123,11 +132,6 @@ def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
         return False
     is_delayed = bool(order.holds) or (blocks(view, "authorize") and awaits_signal(view))
     return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)
-
-
-def sync_ordinal(view: OrderView) -> int:
-    """Return the ordinal of the current sync job, which changes with every payment event."""
-    return view.versions.get(payment_stream(view.order_id), 0)
 
 
 def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
@@ -189,40 +193,6 @@ def _has_money_to_return(view: OrderView) -> bool:
     if payment.unused and payment.remainder() == 0:
         return True
     return bool(payment.taken or has_credit(view)) and any(refunds_due(view))
-
-
-def to_capture(view: OrderView) -> Iterator[int]:
-    """Yield the numbers of the parcels whose payment can be captured now."""
-    order, payment = view.order, view.payment
-    if HoldReason.RECOVERY in order.holds:
-        return  # the amount depends on what the database lost
-    retry_blocked = order.cancelling or HoldReason.AWAITING_PAYMENT in order.holds
-    for number, parcel in sorted(view.fulfillments.items()):
-        key = fulfillment_id(view.order_id, number)
-        if not parcel.handed_over or payment.is_paid(key):
-            continue
-        if has_credit(view) and parcel_value(view, number).amount == 0:
-            yield number  # needs no authorization
-            continue
-        if key in payment.capture_failed and (retry_blocked or payment.lapsed):
-            continue
-        if payment.lapsed and payment.remainder() == 0:
-            continue  # shipped while the authorization was being replaced
-        if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
-            continue
-        yield number
-
-
-def _can_still_capture(view: OrderView, number: int) -> bool:
-    return not view.payment.closed_by_capture and parcel_value(view, number).amount <= view.payment.remainder()
-
-
-def defers_capture(view: OrderView) -> bool:
-    """Return whether to wait for more parcels, because the payment allows only one capture and is still valid."""
-    payment = view.payment
-    if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:
-        return False
-    return view.has_unshipped_goods()
 
 
 def _next_refund(view: OrderView) -> DesiredJob | None:
@@ -395,34 +365,6 @@ def _was_never_assessed(view: OrderView) -> bool:
     return view.order.risk is None and bool(view.order.assignments) and not view.order.changes
 
 
-def ended_unseen(view: OrderView, policy: Policy) -> bool:
-    """Return whether the order was fully cancelled before its checkout payment was looked up."""
-    order = view.order
-    if view.payment.authorizations or order.assignments or order.to_plan() or order.placed is None:
-        return False
-    return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
-
-
-def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
-    """Return when a preorder's first authorization is due, or None if it need not wait."""
-    if (due := release_date(view)) is None:
-        return None
-    # A checkout payment is verified at once, because a sync notices if it expires before the release date.
-    from_checkout = [
-        policy.sync_payments and token.startswith(policy.paid_before) for token in view.order.payment_tokens()
-    ]
-    already_released = view.payment.authorizations and not any(from_checkout)
-    return None if from_checkout[-1] or already_released else due
-
-
-def release_date(view: OrderView) -> datetime | None:
-    """Return a preorder's release date, or None if the events show that it has passed."""
-    placed = view.order.placed
-    if placed is None or placed.not_before is None or view.order.plans:
-        return None
-    return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
-
-
 def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the next jobs for each fulfillment."""
     order = view.order
@@ -452,17 +394,6 @@ _DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
 def _final_label_check(view: OrderView, number: int) -> DesiredJob | None:
     ordinal = final_check_ordinal(view, number)
     return _job(view, Step.DELIVER, number, ordinal) if ordinal else None
-
-
-def awaits_capture(view: OrderView) -> bool:
-    """Return whether a shipped or departing parcel is still to be captured and the payment can be reauthorized.
-
-    With a single-capture gateway that parcel uses up the authorization, so the next parcel must wait for a new one.
-    """
-    return not view.payment.one_use and any(
-        parcel.past_pivot() and not view.payment.is_paid(fulfillment_id(view.order_id, number))
-        for number, parcel in view.fulfillments.items()
-    )
 
 
 def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJob:

@@ -12,9 +12,9 @@ from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
 from orderwright.domain.order import HoldReason, ShippingPolicy
 from orderwright.domain.process.attention.order_problems import Kind, order_items
+from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.returns.eligibility import units_of
-from orderwright.domain.process.shipping.goods_checks import questioned_units
 from orderwright.domain.returns import Resolution
 from orderwright.domain.values import by_line
 from tests.goods.purchase import SKUS, by_sku, ordered

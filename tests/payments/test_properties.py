@@ -186,7 +186,7 @@ def test_a_refund_at_stripe_that_replaced_a_failed_refund_does_not_reduce_a_late
     ("kind", "expected", "module", "attribute", "mutate"),
     [
         ("automatic", "release", capture_amounts, "unapplied_surcharges", returns(0)),
-        ("manual", "authorization", edits, "checkout_tokens", returns(())),
+        ("manual", "authorization", sync, "_edit_tokens", returns(())),
     ],
 )
 def test_the_properties_catch_a_seeded_bug_in_a_refused_edit(kind, expected, module, attribute, mutate, monkeypatch):

@@ -3,12 +3,23 @@
 A timer is a job that is due in the future.
 """
 
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
+
+AUTHORIZATION = 1
+"""The `part` of `expire` jobs for authorizations. Those for holds use part 0."""
+REFUND_APPROVAL = 1
+"""The `part` of `void` jobs that approve an automatic refund."""
+SURPLUS = 1
+"""The `part` of `cancel` jobs that cancel the plans for units which have left in another parcel."""
+EDIT = 2
+"""The `part` of `cancel` jobs that apply or refuse an edit."""
+LIST_RECHECK = timedelta(hours=1)
+"""How often a parcel on a pick list checks that its authorization is still valid."""
 
 
 class Step(StrEnum):

@@ -6,7 +6,6 @@ from orderwright.domain.custom_steps.planned_step import POINTS
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import Task, blocks, is_calling, tasks, withdrawal_cause
-from orderwright.domain.process.shipping.surplus import owed_surplus
 
 FIRST_TIMER_PART = 2
 """The `part` of a step's `expire` job is this number plus the parcel's number."""
@@ -17,8 +16,12 @@ def dependency_name(step_name: str) -> str:
     return f"step:{step_name}"
 
 
-def custom_step_jobs(view: OrderView, *, can_close: bool) -> Iterator[DesiredJob]:
-    """Yield the jobs of the order's custom steps. `can_close` says whether only these steps keep the order open."""
+def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool) -> Iterator[DesiredJob]:
+    """Yield the jobs of the order's custom steps.
+
+    `can_close` says whether only these steps keep the order open. `has_owed_surplus` says whether units that left
+    unplanned are about to replace unshipped ones.
+    """
     for task in tasks(view):
         run, cause = task.run, withdrawal_cause(view, task)
         needs_result = run.calling and not cause and run.status in {"running", "timed_out"}
@@ -26,7 +29,7 @@ def custom_step_jobs(view: OrderView, *, can_close: bool) -> Iterator[DesiredJob
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
         elif cause or run.status == "undoing":
             yield _job(view, task, Step.UNDO, calls=task.step.has_undo and not run.undo_skipped)
-        elif run.status == "planned" and _can_start(view, task, can_close=can_close):
+        elif run.status == "planned" and _can_start(view, task, can_close=can_close, has_owed_surplus=has_owed_surplus):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
         is_timed = run.status in {"running", "waiting"} and not (cause or view.order.cancelling)
         if is_timed and run.started and run.started.deadline:
@@ -39,7 +42,7 @@ def _job(view: OrderView, task: Task, step: Step, *, calls: bool) -> DesiredJob:
     return DesiredJob(key, dependency=dependency_name(task.step.name) if calls else "")
 
 
-def _can_start(view: OrderView, task: Task, *, can_close: bool) -> bool:
+def _can_start(view: OrderView, task: Task, *, can_close: bool, has_owed_surplus: bool) -> bool:
     order, payment, point = view.order, view.payment, task.step.before
     if point != POINTS[0] and blocks(view, POINTS[POINTS.index(point) - 1], task.parcel):
         return False
@@ -47,7 +50,7 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool) -> bool:
         return can_close
     edit_awaits_step = order.editing is not None and bool(order.editing.token) and point == "authorize"
     is_changing = order.cancelling or (order.editing and not edit_awaits_step)
-    if order.holds or is_changing or payment.needs_sync() or owed_surplus(view):
+    if order.holds or is_changing or payment.needs_sync() or has_owed_surplus:
         return False
     if order.risk is None and view.has_unshipped_goods():
         return False

@@ -7,7 +7,6 @@ from orderwright.domain.order import editing
 from orderwright.domain.order.events import EditRefusal, EditRequested, HoldReason
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
 from orderwright.domain.process.payments.balance import (
     balance,
@@ -72,11 +71,6 @@ def payment_must_wait(view: OrderView) -> bool:
         return False
     is_held = any(hold.reason in _FRAUD_HOLDS for hold in order.holds.values())
     return (is_held or order.risk is None or blocks(view, "authorize")) and next_action(view) == "charge"
-
-
-def checkout_tokens(view: OrderView, policy: Policy) -> list[str]:
-    """Return the tokens of the edits that name a checkout payment."""
-    return [edit.request.token for edit in view.order.edits if edit.request.token.startswith(policy.paid_before)]
 
 
 def _spare(view: OrderView) -> int:

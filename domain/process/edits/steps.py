@@ -1,5 +1,7 @@
 """The steps that take the second payment of an order edit, and that apply or refuse the edit."""
 
+from collections.abc import Mapping
+
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
@@ -20,7 +22,8 @@ from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.payments import sync_step
+from orderwright.domain.process.payments.timing import sync_ordinal
 from orderwright.domain.streams import order_stream, payment_stream
 from orderwright.domain.values import Money, subtract_units
 
@@ -34,12 +37,34 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
     is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
-    sync = request_sync(view, "an edit did not use its payment", context) if is_unread else ()
+    sync = sync_step.request_sync(view, "an edit did not use its payment", context) if is_unread else ()
     if action != "apply":
         code = surcharge.code if surcharge and action == "payment_failed" else ""
         refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
         return ((stream, (refused,)), *_refund(view, surcharge, context), *sync)
     return edit_goods.apply(view, edit, context) + sync
+
+
+def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the provider's payment states, then refuse an edit whose payment they show to be in use."""
+    result = sync_step.conclude_sync(view, key, response, context)
+    is_outdated = key.ordinal != sync_ordinal(view)
+    if is_outdated or not isinstance(response, outside.PaymentStates):
+        return result
+    refusal = _refuse_used_payment(after(view, result.changes), response.states, context)
+    return StepResult(changes=result.changes + refusal)
+
+
+def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:
+    """Refuse an edit whose token names a payment of the order, as a Checkout Session and its PaymentIntent both do."""
+    edit = view.order.editing
+    if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
+        return ()
+    own = [states[token].reference for token in view.order.payment_tokens() if token in states]
+    if states[edit.token].reference not in {*own, *view.payment.references()} or edits.next_action(view) != "charge":
+        return ()
+    refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
+    return ((order_stream(view.order_id), (refused,)),)
 
 
 def _has_lost_stock(view: OrderView, context: Context) -> bool:
@@ -169,7 +194,11 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
 def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
     """Request a sync, which has skipped the payment so far. It finds reviews, refunds and disputes before goods move."""
     view = after(view, changes)
-    return () if view.payment.unsettled_surcharges() else request_sync(view, "the payment of an edit ended", context)
+    return (
+        ()
+        if view.payment.unsettled_surcharges()
+        else sync_step.request_sync(view, "the payment of an edit ended", context)
+    )
 
 
 def _authorized(

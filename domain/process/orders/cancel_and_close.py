@@ -12,14 +12,13 @@ from orderwright.domain.process.core.context import (
     on_payment,
     parcel_stock,
 )
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.custom_steps.steps import time_out
 from orderwright.domain.process.edits.goods import stock_to_edit
 from orderwright.domain.process.edits.steps import finish_edit
-from orderwright.domain.process.scheduling import AUTHORIZATION, EDIT, SURPLUS
 from orderwright.domain.process.shipping.surplus_acceptance import accept_owed
 from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
 

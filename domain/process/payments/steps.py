@@ -31,7 +31,7 @@ from orderwright.domain.process.core.context import (
     unexpected_response,
     with_hold,
 )
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import REFUND_APPROVAL, JobKey
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments.balance import refunds_due
@@ -42,9 +42,12 @@ from orderwright.domain.process.payments.capture_amounts import (
     value_ordered,
 )
 from orderwright.domain.process.payments.sync_step import request_sync
-from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
+from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
 from orderwright.domain.values import Money
+
+_MIN_POLL_DELAY = timedelta(seconds=1)
+_MAX_POLL_DELAY = timedelta(hours=1)
 
 
 def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -224,6 +227,27 @@ def expires_too_soon(view: OrderView, context: Context) -> bool:
         return True
     deadline = payment.last_call(context.policy.authorization_margin)
     return deadline is not None and context.now >= deadline
+
+
+def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
+    """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
+
+    The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
+    process manager does not know that their parcels must wait.
+    """
+    if expires_too_soon(view, context):
+        changes = on_payment(view, payments.RecordExpiring(at=context.now))
+        return StepResult(changes=changes, again_after=None if changes else _payment_poll_delay(view, context))
+    needs_capture = view.payment.remainder() > 0 and not view.payment.taken
+    if context.policy.one_capture and needs_capture and awaits_capture(view):
+        return StepResult(again_after=_payment_poll_delay(view, context))
+    return None
+
+
+def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
+    """Return a delay that grows with the age of the pending payment operation, which can take days."""
+    started_at = view.payment.open.started_at if view.payment.open else context.now
+    return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
 
 
 def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:

@@ -5,30 +5,25 @@ while the request is in progress, the provider's response may be outdated. The w
 fetches the status again.
 """
 
-from collections.abc import Mapping
 from datetime import timedelta
 
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.order.events import EditRefused
-from orderwright.domain.payment.surcharge import ALREADY_USED
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
     StepResult,
-    after,
     on_payment,
     require_placed,
     unexpected_response,
 )
-from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
-from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.payments.sync import compare
-from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, ended_unseen, sync_ordinal
-from orderwright.domain.streams import order_stream
+from orderwright.domain.process.payments.timing import ended_unseen, sync_ordinal
 
 MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
 """If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""
@@ -52,20 +47,7 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
             f"the payment provider has no payment {current} for this order: check the account and its mode "
             "(test or live)"
         )
-    changes: Changes = compare(view, response.states, context.now)
-    return StepResult(changes=changes + _refuse_used_payment(after(view, changes), response.states, context))
-
-
-def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:
-    """Refuse an edit whose token names a payment of the order, as a Checkout Session and its PaymentIntent both do."""
-    edit = view.order.editing
-    if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
-        return ()
-    own = [states[token].reference for token in view.order.payment_tokens() if token in states]
-    if states[edit.token].reference not in {*own, *view.payment.references()} or edits.next_action(view) != "charge":
-        return ()
-    refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
-    return ((order_stream(view.order_id), (refused,)),)
+    return StepResult(changes=compare(view, response.states, context.now))
 
 
 def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
@@ -125,6 +107,9 @@ def _references(view: OrderView, context: Context) -> tuple[str, ...]:
     """Return every payment that the order has used, and the checkout payments that it or its edits were given."""
     tokens = [token for token in view.order.payment_tokens() if token.startswith(context.policy.paid_before)]
     failed = [item.reference for item in view.payment.surcharges.values() if item.status == "failed" and item.reference]
-    return tuple(
-        dict.fromkeys([*view.payment.references(), *tokens, *failed, *edits.checkout_tokens(view, context.policy)])
-    )
+    return tuple(dict.fromkeys([*view.payment.references(), *tokens, *failed, *_edit_tokens(view, context.policy)]))
+
+
+def _edit_tokens(view: OrderView, policy: Policy) -> list[str]:
+    """Return the tokens of the edits that name a checkout payment."""
+    return [edit.request.token for edit in view.order.edits if edit.request.token.startswith(policy.paid_before)]

@@ -20,6 +20,7 @@ from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import awaited
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value
+from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.recovery import money, surcharges
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.process.recovery.goods import (
@@ -29,7 +30,6 @@ from orderwright.domain.process.recovery.goods import (
     record_goods,
 )
 from orderwright.domain.process.recovery.request import unrecorded
-from orderwright.domain.process.scheduling import release_date
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
 

@@ -15,6 +15,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, editing
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -29,11 +30,7 @@ from orderwright.domain.process.core.context import (
     take_sku,
 )
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.goods_checks import (
-    CONTENT_CAUSES,
-    left_with_unknown_contents,
-    questioned_units,
-)
+from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, common_units, subtract_units

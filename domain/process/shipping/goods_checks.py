@@ -1,23 +1,26 @@
 """Find the open requests to check a parcel or the stock, and explain them to an operator."""
 
-import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.fulfillment import CheckCause, CheckRequested, Fulfillment
+from orderwright.domain.fulfillment import CheckRequested, Fulfillment
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.check_requests import (
+    CHANGE_CAUSES,
+    CONTENT_CAUSES,
+    check_key,
+    open_requests,
+    questioned_units,
+    total_units,
+)
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import unbilled_surplus
 from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
-
-CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
-"""The checks that a report of the shipped units answers."""
-_CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
 
 
 class Check(NamedTuple):
@@ -39,22 +42,17 @@ def open_checks(view: OrderView, number: int) -> Iterator[Check]:
     If the parcel needs repacking, `explain_repacking` replaces the checks of its contents.
     """
     parcel, changes = view.fulfillments[number], dict[int, CheckRequested]()
-    for ordinal, request in _open_requests(view, number):
+    for ordinal, request in open_requests(view, number):
         if request.cause in CONTENT_CAUSES and parcel.needs_repacking():
             continue
-        if request.cause in _CHANGE_CAUSES and not parcel.has_left():
+        if request.cause in CHANGE_CAUSES and not parcel.has_left():
             changes[ordinal] = request
         else:
-            yield Check(_key(number, ordinal), number, request)
+            yield Check(check_key(number, ordinal), number, request)
     if changes:
-        removed, added = (_total(changes.values(), cause) for cause in _CHANGE_CAUSES)
+        removed, added = (total_units(changes.values(), cause) for cause in CHANGE_CAUSES)
         merged = replace(changes[max(changes)], cause="removal" if removed else "addition", units=removed or added)
-        yield Check(_key(number, min(changes), max(changes)), number, merged, added if removed else ())
-
-
-def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
-    """Return the units of the parcel's open checks with these causes."""
-    return _total((request for _, request in _open_requests(view, number)), *causes)
+        yield Check(check_key(number, min(changes), max(changes)), number, merged, added if removed else ())
 
 
 def is_packed(view: OrderView, number: int) -> bool:
@@ -88,45 +86,6 @@ def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
     )
 
 
-def _open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequested]]:
-    """Yield the parcel's checks that were neither answered nor dismissed, each with its ordinal.
-
-    If a report or repacking shows that questioned units do not leave, a count may still have missed them while they
-    were packed. Added units are in question only while the parcel is recorded to contain them.
-    """
-    parcel = view.fulfillments[number]
-    sent = parcel.sent
-    for index, request in enumerate(parcel.checks):
-        remaining, is_change = request, request.cause in _CHANGE_CAUSES
-        if is_change and index < parcel.repacked:
-            continue
-        if request.cause == "addition":
-            contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
-            remaining = replace(
-                request, units=common_units(request.units, () if index < parcel.confirmed else contents)
-            )
-        elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
-            remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
-            sent = subtract_units(sent, request.units)
-        if remaining.units and not _is_dismissed(view, number, index + 1, is_change=is_change):
-            yield index + 1, remaining
-
-
-def _key(number: int, first: int, last: int = 0) -> str:
-    """Return the key of one check, or of the removals and additions in a range of checks."""
-    return f"check-{number}-{first}" + (f"-{last}" if last > first else "")
-
-
-def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
-    dismissed = view.process.dismissed
-    ranges = (re.fullmatch(rf"check-{number}-([0-9]+)-([0-9]+)", key) for key in dismissed if is_change)
-    return _key(number, ordinal) in dismissed or any(int(m[1]) <= ordinal <= int(m[2]) for m in ranges if m)
-
-
-def _total(requests: Iterable[CheckRequested], *causes: CheckCause) -> tuple[Units, ...]:
-    return add_units((), [units for request in requests if request.cause in causes for units in request.units])
-
-
 def left_with_unknown_contents(view: OrderView) -> list[int]:
     """Return the shipped parcels that may have contained units which a write-off had taken from them."""
     return [n for n, parcel in view.fulfillments.items() if parcel.has_left() and questioned_units(view, n, "shortage")]
@@ -147,7 +106,7 @@ def unbilled_key(view: OrderView, number: int) -> str:
 
 def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
     """Return all units that were added to the parcel when it may already have been packed."""
-    return _total(parcel.checks, "addition")
+    return total_units(parcel.checks, "addition")
 
 
 def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:

@@ -1,10 +1,9 @@
 """The steps that call the carrier: buy a label, hand over the parcel, and request a refund for an unused label."""
 
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
-from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.core.context import (
@@ -13,7 +12,6 @@ from orderwright.domain.process.core.context import (
     external_call,
     idempotency_key,
     on_fulfillment,
-    on_payment,
     on_stock,
     parcel_stock,
     unexpected_response,
@@ -21,8 +19,7 @@ from orderwright.domain.process.core.context import (
 )
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.steps import expires_too_soon
-from orderwright.domain.process.scheduling import awaits_capture
+from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.shipping.label_requests import label_request
 from orderwright.domain.streams import fulfillment_id
 
@@ -86,27 +83,6 @@ def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResul
     return external_call(changes, request, _pending_since(view, key), context)
 
 
-def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
-    """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
-
-    The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
-    process manager does not know that their parcels must wait.
-    """
-    if expires_too_soon(view, context):
-        changes = on_payment(view, payments.RecordExpiring(at=context.now))
-        return StepResult(changes=changes, again_after=None if changes else _payment_poll_delay(view, context))
-    needs_capture = view.payment.remainder() > 0 and not view.payment.taken
-    if context.policy.one_capture and needs_capture and awaits_capture(view):
-        return StepResult(again_after=_payment_poll_delay(view, context))
-    return None
-
-
-def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
-    """Return a delay that grows with the age of the pending payment operation, which can take days."""
-    started_at = view.payment.open.started_at if view.payment.open else context.now
-    return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
-
-
 def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     parcel_id = fulfillment_id(key.order_id, key.part)
     match response:
@@ -123,9 +99,6 @@ def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, c
             return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
             raise unexpected_response(key, response)
-
-
-_MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(hours=1)
 
 
 def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepResult:

@@ -36,12 +36,10 @@ from orderwright.domain.process.core.context import (
     unexpected_response,
     with_hold,
 )
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.steps import expires_too_soon
-from orderwright.domain.process.scheduling import LIST_RECHECK
+from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
-from orderwright.domain.process.shipping.parcels import defer_until_payable
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, add_units
 

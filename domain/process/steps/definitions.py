@@ -14,9 +14,8 @@ from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import steps as edits
 from orderwright.domain.process.orders import cancel_and_close, notifications
-from orderwright.domain.process.payments import refunds
+from orderwright.domain.process.payments import refunds, sync_step
 from orderwright.domain.process.payments import steps as payments
-from orderwright.domain.process.payments import sync_step as payment_sync
 from orderwright.domain.process.returns import return_labels
 from orderwright.domain.process.shipping import parcels, picking, tracking
 from orderwright.domain.process.stock import allocation
@@ -251,8 +250,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.SYNC: StepDefinition(
         description="compare the payment with the provider",
         dependency="payment",
-        begin=payment_sync.begin_sync,
-        conclude=payment_sync.conclude_sync,
+        begin=sync_step.begin_sync,
+        conclude=edits.conclude_sync,
         runs_while_blocked=True,
         failure_blocks_order=False,  # `scheduling` holds back the steps that depend on it
         implied_by=Step.AUTHORIZE,

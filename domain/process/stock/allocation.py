@@ -32,8 +32,8 @@ from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup, shippable_units
 from orderwright.domain.process.custom_steps.progress import blocks, is_stalled
-from orderwright.domain.process.scheduling import release_date
-from orderwright.domain.process.shipping.parcels import defer_until_payable
+from orderwright.domain.process.payments.steps import defer_until_payable
+from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream, warehouse_and_sku
 from orderwright.domain.values import NO_ADDRESS, Units, add_units, common_units, subtract_units
 

@@ -14,6 +14,7 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -25,7 +26,6 @@ from orderwright.domain.process.core.context import (
     take_sku,
 )
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.goods_checks import questioned_units
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units, add_units

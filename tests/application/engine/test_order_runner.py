@@ -22,9 +22,8 @@ from orderwright.domain.order import CancellationRequested, CancelReason
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.outside import Answer
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import EDIT, Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.process.scheduling import EDIT
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.stock import Stock
 from tests.domain import views

@@ -1,0 +1,58 @@
+"""Find the open requests that a person check a parcel or the stock. The stock and shipping rules both read them."""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from msgspec.structs import replace
+
+from orderwright.domain.fulfillment import CheckCause, CheckRequested
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.values import Units, add_units, common_units, subtract_units
+
+CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
+"""The checks that a report of the shipped units answers."""
+CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
+
+
+def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
+    """Return the units of the parcel's open checks with these causes."""
+    return total_units((request for _, request in open_requests(view, number)), *causes)
+
+
+def open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequested]]:
+    """Yield the parcel's checks that were neither answered nor dismissed, each with its ordinal.
+
+    If a report or repacking shows that questioned units do not leave, a count may still have missed them while they
+    were packed. Added units are in question only while the parcel is recorded to contain them.
+    """
+    parcel = view.fulfillments[number]
+    sent = parcel.sent
+    for index, request in enumerate(parcel.checks):
+        remaining, is_change = request, request.cause in CHANGE_CAUSES
+        if is_change and index < parcel.repacked:
+            continue
+        if request.cause == "addition":
+            contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
+            remaining = replace(
+                request, units=common_units(request.units, () if index < parcel.confirmed else contents)
+            )
+        elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
+            remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
+            sent = subtract_units(sent, request.units)
+        if remaining.units and not _is_dismissed(view, number, index + 1, is_change=is_change):
+            yield index + 1, remaining
+
+
+def check_key(number: int, first: int, last: int = 0) -> str:
+    """Return the key of one check, or of the removals and additions in a range of checks."""
+    return f"check-{number}-{first}" + (f"-{last}" if last > first else "")
+
+
+def total_units(requests: Iterable[CheckRequested], *causes: CheckCause) -> tuple[Units, ...]:
+    return add_units((), [units for request in requests if request.cause in causes for units in request.units])
+
+
+def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
+    dismissed = view.process.dismissed
+    ranges = (re.fullmatch(rf"check-{number}-([0-9]+)-([0-9]+)", key) for key in dismissed if is_change)
+    return check_key(number, ordinal) in dismissed or any(int(m[1]) <= ordinal <= int(m[2]) for m in ranges if m)

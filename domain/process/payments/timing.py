@@ -1,0 +1,88 @@
+"""Decide when an order's payment is authorized and captured. The scheduling rules and the steps share these rules."""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.payments.capture_amounts import has_credit, parcel_value
+from orderwright.domain.streams import fulfillment_id, payment_stream
+
+
+def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
+    """Return when a preorder's first authorization is due, or None if it need not wait."""
+    if (due := release_date(view)) is None:
+        return None
+    # A checkout payment is verified at once, because a sync notices if it expires before the release date.
+    from_checkout = [
+        policy.sync_payments and token.startswith(policy.paid_before) for token in view.order.payment_tokens()
+    ]
+    already_released = view.payment.authorizations and not any(from_checkout)
+    return None if from_checkout[-1] or already_released else due
+
+
+def release_date(view: OrderView) -> datetime | None:
+    """Return a preorder's release date, or None if the events show that it has passed."""
+    placed = view.order.placed
+    if placed is None or placed.not_before is None or view.order.plans:
+        return None
+    return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
+
+
+def ended_unseen(view: OrderView, policy: Policy) -> bool:
+    """Return whether the order was fully cancelled before its checkout payment was looked up."""
+    order = view.order
+    if view.payment.authorizations or order.assignments or order.to_plan() or order.placed is None:
+        return False
+    return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
+
+
+def to_capture(view: OrderView) -> Iterator[int]:
+    """Yield the numbers of the parcels whose payment can be captured now."""
+    order, payment = view.order, view.payment
+    if HoldReason.RECOVERY in order.holds:
+        return  # the amount depends on what the database lost
+    retry_blocked = order.cancelling or HoldReason.AWAITING_PAYMENT in order.holds
+    for number, parcel in sorted(view.fulfillments.items()):
+        key = fulfillment_id(view.order_id, number)
+        if not parcel.handed_over or payment.is_paid(key):
+            continue
+        if has_credit(view) and parcel_value(view, number).amount == 0:
+            yield number  # needs no authorization
+            continue
+        if key in payment.capture_failed and (retry_blocked or payment.lapsed):
+            continue
+        if payment.lapsed and payment.remainder() == 0:
+            continue  # shipped while the authorization was being replaced
+        if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
+            continue
+        yield number
+
+
+def _can_still_capture(view: OrderView, number: int) -> bool:
+    return not view.payment.closed_by_capture and parcel_value(view, number).amount <= view.payment.remainder()
+
+
+def defers_capture(view: OrderView) -> bool:
+    """Return whether to wait for more parcels, because the payment allows only one capture and is still valid."""
+    payment = view.payment
+    if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:
+        return False
+    return view.has_unshipped_goods()
+
+
+def awaits_capture(view: OrderView) -> bool:
+    """Return whether a shipped or departing parcel is still to be captured and the payment can be reauthorized.
+
+    With a single-capture gateway that parcel uses up the authorization, so the next parcel must wait for a new one.
+    """
+    return not view.payment.one_use and any(
+        parcel.past_pivot() and not view.payment.is_paid(fulfillment_id(view.order_id, number))
+        for number, parcel in view.fulfillments.items()
+    )
+
+
+def sync_ordinal(view: OrderView) -> int:
+    """Return the ordinal of the current sync job, which changes with every payment event."""
+    return view.versions.get(payment_stream(view.order_id), 0)
