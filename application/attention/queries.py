@@ -12,6 +12,7 @@ from typing import NamedTuple
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
 from orderwright.application.queries.display_formatting import describe_service, describe_step
 from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
@@ -19,8 +20,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import Kind, unknown_sku_item
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.streams import warehouse_and_sku
+from orderwright.domain.process.core.actions import NEEDS_PERSONAL_DATA, Action, ActionName, after_erasure
+from orderwright.domain.streams import order_stream, warehouse_and_sku
 from orderwright.domain.values import Money
 
 MAX_LAG_S = 30.0
@@ -64,6 +65,8 @@ class AttentionQuery:
     projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
     overdue: Callable[[], OverdueDeliveries]
     suppliers: Mapping[str, str]
+    store: EventReader
+    is_erased: Callable[[str], bool]
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
         """Return `limit` items, newest first. The first page also starts with all breakers.
@@ -77,7 +80,7 @@ class AttentionQuery:
             rows += [row for row in self.overdue().items(self.models) if not cursor or _position(row) < cursor]
             rows.sort(key=_position, reverse=True)
         breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
-        items = [*breakers, *(_item(row, stall, self.suppliers) for row in rows[:limit])]
+        items = [*breakers, *(_item(self._with_possible_actions(row), stall, self.suppliers) for row in rows[:limit])]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
 
     def counts(self) -> dict[Kind, int]:
@@ -90,6 +93,15 @@ class AttentionQuery:
     def lag_s(self) -> float:
         """Return the age of the oldest event that the list does not reflect yet."""
         return self.projections(["attention"])[0].lag_s
+
+    def _with_possible_actions(self, row: AttentionRow) -> AttentionRow:
+        if not any(action.name in NEEDS_PERSONAL_DATA for action in row.actions):
+            return row
+        placed = self.store.read({order_stream(row.order_id): 0})[0].event
+        if not self.is_erased(placed.person.owner):
+            return row
+        action, actions = after_erasure(row.order_id, row.action, row.actions)
+        return row._replace(action=action, actions=actions, command=actions[0].command)
 
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]

@@ -36,6 +36,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.order_problems import Item, order_items, possible_unknown_skus
+from orderwright.domain.process.core.actions import after_erasure
 from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
@@ -72,6 +73,7 @@ class OrderDetail:
     status: BlockingReason
     is_unknown_sku: Callable[[str], bool]
     suppliers: Mapping[str, str]
+    is_erased: Callable[[str], bool]
     is_historical: bool = False
     steps: Sequence[OrderStep] = ()
 
@@ -82,7 +84,12 @@ class OrderDetail:
             return []
         backordered = possible_unknown_skus(self.view, self.suppliers)
         unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
-        return [*order_items(self.view), *unknown]
+        items = [*order_items(self.view), *unknown]
+        if items and self.is_erased(require_placed(self.view).person.owner):
+            for index, item in enumerate(items):
+                action, actions = after_erasure(self.view.order_id, item.action, item.actions)
+                items[index] = replace(item, action=action, actions=actions)
+        return items
 
     @property
     def components(self) -> list[OrderLine]:
@@ -131,6 +138,7 @@ class OrderDetailQuery:
     store: QueryStore
     is_unknown_sku: Callable[[str], bool]
     suppliers: Mapping[str, str]
+    is_erased: Callable[[str], bool]
     diagnosis: JobDiagnosis
     keys: Callable[[], KeyStore]
     breakers: Callable[[], BreakerControl]
@@ -169,6 +177,7 @@ class OrderDetailQuery:
             else _past(events[-1]),
             is_unknown_sku=self.is_unknown_sku,
             suppliers=self.suppliers,
+            is_erased=self.is_erased,
             is_historical=as_of is not None,
             steps=order_steps(view, keys if personal_data else None),
         )

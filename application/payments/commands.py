@@ -14,7 +14,7 @@ from orderwright.application.commands.command import (
 )
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
-from orderwright.application.payments.payment_tokens import stored_token
+from orderwright.application.payments.payment_tokens import require_token, stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -263,6 +263,8 @@ class CollectPayment(OrderCommand):
         return {"how": one_of(Collection, self.how, "how"), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.how is Collection.AGAIN and (cancelled_surplus(view) or view.has_unpaid_shipment()):
+            require_token(view, context)
         note = context.encrypt(view, self.note)
         how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
         if cancelled_surplus(view) and not unpaid_parcels.unpaid_parcel_numbers(view):

@@ -1,9 +1,15 @@
-"""Encrypt the payment tokens that commands add to an order."""
+"""Encrypt the payment tokens that commands add to an order, and refuse a charge after an erasure."""
 
 from orderwright.application.commands.command import CommandContext
-from orderwright.application.ports.encryption import ERASED
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import parse_stored_token
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import require_placed
+
+_ERASED = (
+    "the customer's personal data was erased or is being erased, so Orderwright has no payment token to charge and "
+    "cannot store another; bill the customer another way and record it as paid elsewhere, or write off the amount"
+)
 
 
 def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
@@ -12,4 +18,13 @@ def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
     if not (token and owner and context.key_store) or token in view.order.payment_tokens():
         return token
     key = context.key_store.key(owner)
-    return key.encrypt_token(token) if key else ERASED
+    if key is None:
+        raise CommandRefused(_ERASED)
+    return key.encrypt_token(token)
+
+
+def require_token(view: OrderView, context: CommandContext) -> None:
+    """Refuse a charge if the order's payment token is encrypted with a key that is destroyed or withdrawn."""
+    token = view.order.payment_token or require_placed(view).payment_token
+    if context.key_store and not context.key_store.is_usable(parse_stored_token(token).owner):
+        raise CommandRefused(_ERASED)

@@ -13,7 +13,9 @@ from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person
+from orderwright.domain.process import Policy, react
 from orderwright.domain.process.attention.order_problems import money_owed
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
 from orderwright.domain.streams import order_id_of, order_stream
@@ -102,6 +104,8 @@ def obligations(view: OrderView) -> Iterator[str]:
         yield from (f"{name}: {item.problem}. {item.action} ({item.command})" for item in owed)
     elif any(share.is_owed() for refund in view.payment.refunds.values() for share in refund.shares.values()):
         yield f"{name} has a refund in progress"
+    elif any(job.key.step is Step.AUTHORIZE for job in react(view, Policy())):
+        yield f"{name} has a charge in progress"
     elif any(item.is_open() or item.label_call() for item in view.returns.by_number.values()):
         yield f"{name} has an open return"
     elif cancelled_replacement_units(view):

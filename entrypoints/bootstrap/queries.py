@@ -71,6 +71,8 @@ class Queries:
             projections=self.projection_status,
             overdue=self.overdue_deliveries,
             suppliers=suppliers_by_sku(warehouse_setups(self._settings)),
+            store=self._storage.store(),
+            is_erased=self._storage.is_erased,
         )
 
     def overdue_deliveries(self) -> "OverdueDeliveries":
@@ -88,6 +90,7 @@ class Queries:
             store=self._storage.store(),
             is_unknown_sku=lambda sku: self.stock.is_unknown(sku, is_supplied=sku in suppliers),
             suppliers=suppliers,
+            is_erased=self._storage.is_erased,
             diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             breakers=self._breakers.control,

@@ -147,6 +147,14 @@ class Storage:
         except KeyAccessDenied:
             return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), placeholder=REDACTED_PLACEHOLDER)
 
+    def is_erased(self, owner: str) -> bool:
+        """Return whether a customer's key was destroyed. A login without access to the keys gets False."""
+        try:
+            row = self.person_keys().read([owner]).get(owner)
+        except KeyAccessDenied:
+            return False
+        return row is not None and row.wrapped is None
+
     @once
     def unchecked_key_store(self) -> EnvelopeKeyStore:
         """Return the key store without verifying the master key, for callers that may not need or have key access."""

@@ -87,6 +87,7 @@ class Condition(StrEnum):
     CANCELLED_AFTER_BACKUP = auto()
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
+    NOT_CAPTURED = auto()
 
     @property
     def clause(self) -> str:
@@ -97,8 +98,8 @@ class Condition(StrEnum):
 class Action(Struct, frozen=True, omit_defaults=True):
     """An action and its arguments. The order ID and the SKUs are encoded.
 
-    - `item`: the key of the item to dismiss or settle.
-    - `number`: the number of a return, a refund, a dead letter or a custom step's run.
+    - `item`: the key of the item to dismiss or settle, or of a custom step's run.
+    - `number`: the number of a return, a refund, a dead letter or an edit.
     - `service`: the name of a circuit breaker or of a connected shop.
     - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
     - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
@@ -158,6 +159,21 @@ class Action(Struct, frozen=True, omit_defaults=True):
 Advice = tuple[str, tuple[Action, ...]]
 """The next step in words, and as actions."""
 
+NEEDS_PERSONAL_DATA = frozenset(
+    {ActionName.CHARGE_AGAIN, ActionName.CHANGE_PAYMENT_METHOD, ActionName.CHANGE_ADDRESS, ActionName.BUY_RETURN_LABEL}
+    | {ActionName.RESHIP_PARCEL, ActionName.EXCHANGE_RETURN, ActionName.RESEND_REPLACEMENT}
+)
+
+
+def after_erasure(order_id: str, words: str, actions: tuple[Action, ...]) -> Advice:
+    """Omit the actions that need the customer's payment token or address. The events do not show an erasure."""
+    possible = tuple(action for action in actions if action.name not in NEEDS_PERSONAL_DATA)
+    if possible == actions:
+        return words, actions
+    words += " The customer's data was erased, so you can no longer charge the customer, ship goods or buy a label."
+    return words, possible or (Action(ActionName.SHOW_ORDER, order_id),)
+
+
 _CLAUSES = {
     Condition.PARCEL_LEFT: "the goods have left",
     Condition.PARCEL_LACKED_UNITS: "the parcel lacked the units",
@@ -167,6 +183,7 @@ _CLAUSES = {
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
+    Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
 }
 _COMMANDS = {
     ActionName.SHOW_ORDER: "orders show {order}",

@@ -45,7 +45,7 @@ from orderwright.domain.process.core.shop_connection import (
 )
 from orderwright.domain.process.core.shop_connection import evolve as evolve_shop
 from orderwright.domain.returns import Returns
-from orderwright.domain.streams import category_of, fulfillment_number, returns_stream
+from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream
 
 OrderStreamEvent = (
     orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | returns.ReturnEvent | ProcessEvent
@@ -115,6 +115,11 @@ class OrderView(Struct, frozen=True, kw_only=True):
         """Return whether any unit is neither shipped nor cancelled."""
         parcels = self.fulfillments.values()
         return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
+
+    def has_unpaid_shipment(self) -> bool:
+        """Return whether a shipped parcel is neither captured nor settled by an operator."""
+        shipped = [number for number, parcel in self.fulfillments.items() if parcel.handed_over]
+        return not all(self.payment.is_paid(fulfillment_id(self.order_id, number)) for number in shipped)
 
     def handed_over(self) -> frozenset[str]:
         """Return the IDs of the parcels that have shipped or certainly will. Pending handovers are excluded."""

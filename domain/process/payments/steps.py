@@ -186,14 +186,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
 def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
     if view.payment.authorized is None:
         return response.hard
-    return context.policy.cancel_unpaid and view.payment.one_use and not _has_unpaid_shipment(view)
-
-
-def _has_unpaid_shipment(view: OrderView) -> bool:
-    return any(
-        parcel.handed_over and not view.payment.is_paid(fulfillment_id(view.order_id, number))
-        for number, parcel in view.fulfillments.items()
-    )
+    return context.policy.cancel_unpaid and view.payment.one_use and not view.has_unpaid_shipment()
 
 
 def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: Context) -> Changes:
@@ -209,7 +202,7 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
     is_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
-    until = None if is_completed or _has_unpaid_shipment(view) else now + context.policy.payment_answer
+    until = None if is_completed or view.has_unpaid_shipment() else now + context.policy.payment_answer
     return on_order(
         view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
     )

@@ -211,3 +211,20 @@ def test_erasure_by_email_finds_it_as_a_customer_id_and_a_later_refund_sends_no_
     operator.work()
     assert operator.shop.view("o1").payment.refunds[1].is_done()
     assert operator.items() == []
+
+
+def test_no_item_recommends_a_charge_after_an_erasure(operator):
+    operator.place()
+    operator.work(skip=Step.HAND_OVER)
+    operator.run("orders cancel o1 --reason other")
+    operator.work()
+    operator.run("parcels shipped o1 --parcel 1")
+    assert operator.items()[0].command.endswith("--how again")
+    operator.run("customers erase c1 --reason asked --yes")
+    [listed] = json.loads(operator.run("attention list --json").stdout)
+    [shown] = json.loads(operator.run("orders show o1 --json").stdout)["attention"]
+    for item in (listed, shown):
+        assert item["command"] == "orderwright orders collect o1 --how elsewhere"
+        assert "charge_again" not in [action["name"] for action in item["actions"]]
+    operator.run(listed["command"])
+    assert operator.items() == []
