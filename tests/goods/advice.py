@@ -41,8 +41,6 @@ class Desk(Facts):
             lacking = self._lacking(command.order_id, command.parcel, command.lines)
             model.purchases[command.order_id].claimed += model.purchases[command.order_id].goods(lacking)
             command = replace(command, lines=dict(lacking))
-        if getattr(command, "resolution", None) == "refund" and model.was_paid_elsewhere(command.order_id):
-            return model.do(command) or model.do(replace(command, resolution="none"), may_fail=False)  # as refused
         result = model.do(command, may_fail=False)
         if isinstance(command, c.CollectPayment) and result.effect.settled:
             model.purchases[command.order_id].cash += result.effect.settled.amount
@@ -58,6 +56,8 @@ class Desk(Facts):
                 lines = [(units.line, units.quantity) for units in action.units]
                 lacking = self._lacking(action.order_id, action.parcel, lines)
                 return lacking == by_line(action.units) if action.name is ActionName.DISMISS else bool(lacking)
+            case Condition.NOT_CAPTURED:
+                return self.model.was_paid_elsewhere(action.order_id)
             case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:
                 return self.model.stock_error((action.warehouse, action.sku)) >= action.quantity
             case Condition.STOCK_IS_WRONG:

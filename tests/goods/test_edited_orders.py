@@ -73,6 +73,26 @@ def test_old_goods_are_charged_only_after_the_units_that_the_box_lacked_are_refu
     assert sum(shop.amounts("captures")) - sum(shop.amounts("refunds")) == 4499
 
 
+def test_dismissing_the_check_of_lacking_units_does_not_recommend_the_charge_for_the_old_goods(shop):
+    report_the_old_unit_after_a_swap(shop)
+    shop.do(c.DismissItem("o1", item="check-1-3", note="later"))
+    assert not set(names(shop, "unbilled-1")) & set(COLLECTIONS)
+
+
+@pytest.mark.parametrize("is_dismissed", [False, True])
+def test_an_unpaid_parcel_is_collected_only_after_the_units_that_it_lacked_are_reshipped(shop, is_dismissed):
+    shop.fill(jug=1)
+    shop.reject_captures()
+    report_the_old_unit_after_a_swap(shop)
+    assert ActionName.REFUND_PARCEL not in names(shop, "check-1-3")
+    if is_dismissed:
+        shop.do(c.DismissItem("o1", item="check-1-3", note="later"))
+    [reship] = actions(shop, "unpaid")
+    assert (reship.name, buttons([reship])[0].arguments["line-3"]) == ("reship_parcel", 1)
+    shop.do(c.ResolveParcel("o1", problem="lost", lines={3: 1}, resolution="replace"))
+    assert names(shop, "unpaid") == COLLECTIONS
+
+
 def test_an_earlier_refund_is_deducted_from_the_recommended_refund_of_units_that_the_box_lacked(shop):
     report_the_old_unit_after_a_swap(shop)
     shop.do(c.RefundOrder("o1", amount=300))

@@ -119,3 +119,12 @@ def test_units_that_a_parcel_lacked_are_not_offered_during_a_dispute():
     history = "manual: submit; edit add paid_by; ship; dispute; poll"
     [check] = [item for item in order_items(run(history, finish=False).view) if item.kind == "parcel_check"]
     assert [action.name for action in check.actions if action.when is Condition.PARCEL_LACKED_UNITS] == ["show_order"]
+
+
+def test_a_refund_that_staff_paid_after_a_won_appeal_is_listed_if_a_second_appeal_is_lost():
+    steps = "; decide lost; clerk 0; appeal; poll; decide won; clerk 0; appeal; poll; decide lost; poll"
+    items = advice(OVERTAKEN.format(refund=2000, dispute=4499) + steps)
+    assert items["refunded-twice-1-2000"] == (2000, ["dismiss"])
+    assert "refunded-twice-1-2000" not in advice(
+        OVERTAKEN.format(refund=2000, dispute=4499) + steps.replace("won; clerk 0", "won; poll")
+    )

@@ -11,6 +11,7 @@ from orderwright.application.projections import stock_levels
 from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.reconcile.goods_reconciliation import reconcile_goods
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain.outside import Refused
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -85,6 +86,9 @@ class ReturnsShop(Shop[FaultyMemory, RecordingGateway]):
                 self.do(c.ShipParcel(order_id, parcel=number, tracking=f"T{self.store.head()}", lines=lines))
                 if outcome:
                     self.do(c.RecordDelivery(order_id, parcel=number, outcome=outcome))
+
+    def reject_captures(self):
+        self.world.services.payments.capture = lambda _request: Refused(code="card_closed")
 
     def take_back(self, order_id, lines, resolution="refund", **terms):
         number = self.do(c.CreateReturn(order_id, lines=lines)).effect.return_number

@@ -104,3 +104,54 @@ def test_an_earlier_refund_is_deducted_from_that_of_units_that_a_parcel_lacked(s
     stocked.do(c.RefundOrder("o1", **earlier))
     assert Clerk(stocked, LackedUnits()).work_through("o1") == []
     assert sum(stocked.amounts("refunds")) == 600
+
+
+def ship_and_collect(shop, how):
+    shop.submit()
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    shop.do(c.CollectPayment("o1", how=how))
+
+
+def receive_return(shop, order_id="o1"):
+    shop.do(c.CreateReturn(order_id, lines={2: 1}))
+    shop.do(c.ReceiveReturn(order_id, number=1, restock=True))
+
+
+def action_names(shop, kind):
+    return [action.name for item in order_items(shop.view("o1")) if item.kind == kind for action in item.actions]
+
+
+@pytest.mark.parametrize("how", ["elsewhere", "written_off"])
+def test_a_return_of_goods_that_were_not_captured_is_settled_without_a_refund(stocked, how):
+    ship_and_collect(stocked, how)
+    receive_return(stocked)
+    assert action_names(stocked, "return") == ["close_return", "exchange_return"]
+    assert Clerk(stocked).work_through("o1") == []
+
+
+def test_a_lost_parcel_that_was_written_off_is_not_refunded(stocked):
+    ship_and_collect(stocked, "written_off")
+    stocked.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    assert action_names(stocked, "undelivered") == ["dismiss", "reship_parcel"]
+    assert Clerk(stocked).work_through("o1") == []
+
+
+def test_a_returned_replacement_of_goods_that_were_paid_elsewhere_is_settled_without_a_refund(stocked):
+    class PaidElsewhere(Facts):
+        def is_true(self, action):
+            return action.when is Condition.NOT_CAPTURED
+
+    ship_and_collect(stocked, "elsewhere")
+    stocked.take_back("o1", {2: 1}, resolution="replace")
+    stocked.ship("o1-R1")
+    receive_return(stocked, "o1-R1")
+    assert Clerk(stocked, PaidElsewhere()).work_through("o1-R1") == []
+
+
+def test_a_return_of_unpaid_goods_waits_for_their_payment(stocked):
+    stocked.submit()
+    stocked.reject_captures()
+    stocked.ship()
+    receive_return(stocked)
+    assert action_names(stocked, "return")[0] == "show_order"

@@ -14,7 +14,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.payment.state import Share
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label, is_unverified
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.events import Debt, ShopChange
 from orderwright.domain.process.core.jobs import Step
@@ -82,7 +82,7 @@ _LABELS = {
     Kind.SHOP_SYNC: "Not synchronized",
     Kind.EDIT: "Edit not applied",
     Kind.HOLD: "On hold",
-    Kind.UNKNOWN_SKU: "Unknown SKU",
+    Kind.UNKNOWN_SKU: "Not stocked",
     Kind.DISCARDED: "Discarded dead letter",
     Kind.BREAKER: "Circuit breaker",
 }
@@ -145,6 +145,7 @@ def order_rules() -> tuple[Rule, ...]:
         _payment_checks,
         _failed_dispute_refunds,
         _refunds_after_appeals,
+        _refunds_paid_twice,
         _undelivered,
         _voided_labels,
         _shop_changes,
@@ -327,15 +328,27 @@ def _unpaid(view: OrderView) -> Iterator[Item]:
     if numbers := unpaid_parcel_numbers(view):
         values = [parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)]
         amount = sum(values[1:], values[0])
+        action, actions = _unpaid_advice(view, numbers)
         yield Item(
             kind=Kind.UNPAID,
             key="unpaid",
             tag="sent, not paid",
             problem=f"Goods worth {format_money(amount)} shipped, but the payment failed",
-            action="Charge again, record a payment made elsewhere, or write it off.",
-            actions=_collect(view),
+            action=action,
+            actions=actions,
             amount=amount,
         )
+
+
+def _unpaid_advice(view: OrderView, numbers: Sequence[int]) -> Advice:
+    """Advise collecting the amount, unless it includes units that a parcel is known to have lacked."""
+    for number in numbers:
+        if lacking := goods_checks.charged_but_lacking(view, number):
+            reship = Action(ActionName.RESHIP_PARCEL, view.order_id, parcel=number, units=lacking, reason="lost")
+            refund = replace(reship, name=ActionName.REFUND_PARCEL)
+            words = f"Parcel {number} lacked {format_units(lacking)}. Reship that before you collect the amount."
+            return compensation_advice.for_check(view, words, (reship, refund))
+    return "Charge again, record a payment made elsewhere, or write it off.", _collect(view)
 
 
 def _collect(view: OrderView) -> tuple[Action, ...]:
@@ -527,7 +540,7 @@ def _refunds_after_appeals(view: OrderView) -> Iterator[Item]:
             continue
         amount = _money(view, refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
         if amount.amount > 0:
-            key = f"settled-refund-{number}-{amount.amount}"
+            key = _appeal_key(number, amount.amount)
             action, actions = compensation_advice.wait_for_payment(view) or (
                 "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
                 (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
@@ -541,6 +554,35 @@ def _refunds_after_appeals(view: OrderView) -> Iterator[Item]:
                 actions=actions,
                 amount=amount,
             )
+
+
+def _refunds_paid_twice(view: OrderView) -> Iterator[Item]:
+    """Yield the refunds whose item after a won appeal was dismissed, if that dispute has since been lost again."""
+    payment = view.payment
+    currency = require_placed(view).total.currency
+    for reference, dispute in payment.disputes.items():
+        if not (dispute.lost and dispute.appeals):
+            continue
+        if_won = replace(payment, disputes={**payment.disputes, reference: replace(dispute, lost=False)})
+        paid_if_won = if_won.replaced_by_disputes(currency)
+        for number, paid_again in (payment.replaced_by_disputes(currency) - paid_if_won).items():
+            listed = payment.refunds[number].paid_by_disputes - paid_if_won[number]
+            if _appeal_key(number, listed) in view.process.dismissed:
+                amount = _money(view, min(listed, paid_again))
+                key = f"refunded-twice-{number}-{amount.amount}"
+                yield Item(
+                    kind=Kind.SHORTFALL,
+                    key=key,
+                    tag=f"{format_money(amount)} short",
+                    problem=f"A dispute was lost again, so {format_money(amount)} of refund {number} may be paid twice",
+                    action="If you paid it after the appeal, recover it or accept the loss. Then dismiss this item.",
+                    actions=(_dismiss(view, key),),
+                    amount=amount,
+                )
+
+
+def _appeal_key(refund: int, amount: int) -> str:
+    return f"settled-refund-{refund}-{amount}"
 
 
 def _undelivered(view: OrderView) -> Iterator[Item]:
@@ -569,13 +611,14 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
             action, actions = compensation_advice.for_parcel(view, number, units)
+        dismiss = _dismiss(view, f"parcel-{number}")
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
             tag=f"parcel {number} {parcel.undelivered}",
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
             action=action,
-            actions=(*actions, _dismiss(view, f"parcel-{number}")),
+            actions=actions if dismiss in actions else (*actions, dismiss),
             amount=_money(view, value),
         )
 
@@ -621,13 +664,14 @@ def _returns(view: OrderView) -> Iterator[Item]:
 def _cancelled_replacement(view: OrderView) -> Iterator[Item]:
     if owed := eligibility.cancelled_replacement_units(view):
         names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
+        refund, resend, close = (Action(name, view.order_id) for name in names)
         yield Item(
             kind=Kind.RETURN,
             key="replacement-cancelled",
             tag="replacement cancelled",
             problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
             action="Refund the original payment, send another replacement, or record that nothing is owed.",
-            actions=tuple(Action(name, view.order_id) for name in names),
+            actions=(refund, resend, close, replace(close, when=Condition.NOT_CAPTURED)),
         )
 
 
@@ -738,7 +782,9 @@ def _custom_steps(view: OrderView) -> Iterator[Item]:
                 problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
                 action="Fix the cause and run the step again. You can also complete or skip it, or cancel the order.",
                 actions=tuple(
-                    Action(name, view.order_id, step=task.step.name, parcel=task.parcel, number=run.number)
+                    Action(
+                        name, view.order_id, step=task.step.name, parcel=task.parcel, item=progress.step_key(view, task)
+                    )
                     for name in names
                 ),
             )

@@ -1,7 +1,7 @@
 """Find the open requests that a person check a parcel or the stock. The stock and shipping rules both read them."""
 
-import re
 from collections.abc import Iterable, Iterator
+from itertools import product
 
 from msgspec.structs import replace
 
@@ -54,5 +54,7 @@ def total_units(requests: Iterable[CheckRequested], *causes: CheckCause) -> tupl
 
 def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
     dismissed = view.process.dismissed
-    ranges = (re.fullmatch(rf"check-{number}-([0-9]+)-([0-9]+)", key) for key in dismissed if is_change)
-    return check_key(number, ordinal) in dismissed or any(int(m[1]) <= ordinal <= int(m[2]) for m in ranges if m)
+    if not (dismissed and is_change):
+        return check_key(number, ordinal) in dismissed
+    ranges = product(range(1, ordinal + 1), range(ordinal, len(view.fulfillments[number].checks) + 1))
+    return any(check_key(number, first, last) in dismissed for first, last in ranges)

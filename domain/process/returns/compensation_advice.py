@@ -17,6 +17,7 @@ from orderwright.domain.values import by_line
 
 _DEDUCT = "Deduct the earlier refund, unless it was for something else."
 _CHECK_SHOP = "First check that the shop has not refunded these goods."
+_NOT_CAPTURED = "The gateway has not captured all of these units, so Orderwright cannot refund them."
 
 
 def wait_for_payment(view: OrderView) -> Advice | None:
@@ -66,11 +67,12 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
         refund = replace(refund, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")
         return wait_for_payment(view) or ("Refund or reship it.", (refund, reship))
-    return _refund_or_replace(view, "Refund or reship it.", quantities, refund, reship)
+    dismiss = Action(ActionName.DISMISS, view.order_id, item=f"parcel-{parcel}")
+    return _refund_or_replace(view, "Refund or reship it.", quantities, refund, reship, close=dismiss)
 
 
-def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:
-    """Adapt a check's claims for units that the parcel lacked to a dispute, a pending sync or an earlier refund."""
+def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:  # noqa: PLR0911 - one case per state
+    """Adapt a check's claims for units that the parcel lacked to the state of the payment and to earlier refunds."""
     claims = {action.name: action for action in actions if action.reason == "lost"}
     if not claims:
         return words, actions
@@ -83,10 +85,15 @@ def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advic
 
     if wait := wait_for_payment(view):
         return f"{words} {wait[0]}", instead(show)
+    is_captured = _is_captured(view, by_line(refund.units))
     if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
+        if not is_captured:
+            return f"{words} First check that the earlier refund was not for these units.", instead(show)
         return f"{words} {_DEDUCT}", instead(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
     if earlier_refunds.refunded_in_shop(view):
         return f"{words} {_CHECK_SHOP}", instead(show)
+    if not is_captured:
+        return f"{words} {_NOT_CAPTURED}", instead(claims[ActionName.RESHIP_PARCEL])
     return words, actions
 
 
@@ -99,25 +106,45 @@ def for_return(view: OrderView, number: int) -> Advice:
     refund = replace(close, name=ActionName.REFUND_RETURN)
     exchange = replace(close, name=ActionName.EXCHANGE_RETURN)
     words = "Refund or exchange the units once you expect no more."
-    action, actions = _refund_or_replace(view, words, item.to_settle(), refund, exchange)
-    return action, (*actions, close)
+    action, actions = _refund_or_replace(view, words, item.to_settle(), refund, exchange, close=close)
+    return action, actions if close in actions else (*actions, close)
 
 
-def _refund_or_replace(view: OrderView, words: str, quantities: Counter[int], refund: Action, resend: Action) -> Advice:
-    """Only the operator knows what an earlier refund was for, so recommend the choice that cannot pay twice."""
+def _refund_or_replace(  # noqa: PLR0911 - one case per state
+    view: OrderView, words: str, quantities: Counter[int], refund: Action, resend: Action, *, close: Action
+) -> Advice:
+    """Recommend the choice that cannot pay twice, because only the operator knows what an earlier refund was for.
+
+    `close` ends the item without compensation. It takes the place of a refund of goods that were not captured.
+    """
     if wait := wait_for_payment(view):
         return wait
     in_full = [
         replace(action, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
         for action in (refund, resend)
     ]
-    if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & quantities:
+    show = Action(ActionName.SHOW_ORDER, view.order_id)
+    has_earlier_refund = _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & quantities
+    if not _is_captured(view, quantities):
+        if has_earlier_refund or earlier_refunds.refunded_in_shop(view):
+            resend = in_full[1]
+        if view.has_unpaid_shipment():
+            return f"{_NOT_CAPTURED} First resolve the payment, or send a replacement.", (show, resend)
+        advice = "Pay back separately what the customer paid for them and close this item, or send a replacement."
+        return f"{_NOT_CAPTURED} {advice}", (close, resend)
+    if has_earlier_refund:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)
         return f"{words} {_DEDUCT}", (deduct, *in_full)
     if earlier_refunds.refunded_in_shop(view):
-        show = Action(ActionName.SHOW_ORDER, view.order_id)
         return f"{words} {_CHECK_SHOP}", (show, *in_full)
+    if view.returns.link:
+        return words, (refund, resend, replace(close, when=Condition.NOT_CAPTURED))
     return words, (refund, resend)
+
+
+def _is_captured(view: OrderView, quantities: Counter[int]) -> bool:
+    """Return whether the gateway has captured these units. A replacement order does not show the original's payment."""
+    return bool(view.returns.link) or not quantities - refundable_units(view) - earlier_refunds.refunded_by_line(view)
 
 
 def _earlier_amount(view: OrderView) -> int:

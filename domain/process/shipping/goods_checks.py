@@ -112,10 +112,13 @@ def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
 def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
     """Return the charged units that a report of the contents omitted, until they are reshipped or refunded.
 
-    A report answers all earlier checks, so an addition that is open after it is one that the report itself requested.
+    A report answers all earlier checks, so a later addition is one that the report itself requested. Dismissing that
+    check does not compensate the customer, so its units still count.
     """
-    is_reported = view.fulfillments[number].confirmed
-    return _claimable(view, number, questioned_units(view, number, "addition")) if is_reported else ()
+    parcel = view.fulfillments[number]
+    return (
+        _claimable(view, number, total_units(parcel.checks[parcel.confirmed :], "addition")) if parcel.confirmed else ()
+    )
 
 
 def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.actions import Action, ActionName
 
 
 class Button(NamedTuple):
@@ -30,7 +30,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
     """Return the route arguments for each thing that a button can refer to."""
     order = {"order_id": decode_id(action.order_id)}
     # Without units, the form suggests the whole parcel, and asks what an earlier refund was for.
-    lacking = action.units if action.when is Condition.PARCEL_LACKED_UNITS or action.then_dismiss else ()
+    lacking = action.units if action.reason and action.name is not ActionName.REFUND_UNITS else ()
     lines = {f"line-{units.line}": units.quantity for units in lacking}
     return {
         "": {},
@@ -40,7 +40,7 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
         "units": {**order, "number": action.parcel, "units": 1 if lines else None, **lines},
         "unbilled": {**order, "unbilled": 1},
         "return": {**order, "number": action.number},
-        "step": {**order, "step": action.step, "parcel": action.parcel, "run": action.number},
+        "step": {**order, "step": action.step, "parcel": action.parcel, "step_key": action.item},
         "stock": {"warehouse": action.warehouse or None, "sku": decode_id(action.sku)},
         "delivery": {"delivery": action.delivery},
         "dead_letter": {"dead_letter_id": action.number},

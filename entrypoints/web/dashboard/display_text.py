@@ -149,7 +149,6 @@ _STATUSES = {
     "stood_down": "cancelled",
     "sent_anyway": "shipped after cancellation",
     "bounced": "failed",
-    "Unknown SKU": "unknown SKU",
 }
 _EMAILS = {
     Template.SHIPPED: "parcel {parcel} shipped",
