@@ -52,7 +52,8 @@ class PartitionBalancer:
         self._rebalance_interval_s = rebalance_interval_s
         self._takeover_after_s = takeover_after_s
         self._next_poll_at = float("-inf")
-        self._member: tuple[int, Lease] | None = None
+        self._member_lease: Lease | None = None
+        self._member_number = 0
         self._members: Sequence[int] = ()
         self._held: dict[str, Lease] = {}
         self._free_since: dict[str, float] = {}
@@ -77,7 +78,8 @@ class PartitionBalancer:
     def drop(self, names: Iterable[str]) -> None:
         """Release these partitions, for example because another process has taken them over."""
         for name in names:
-            if (lease := self._held.pop(name, None)) is not None:
+            lease = self._held.pop(name, None)
+            if lease is not None:
                 self._leases.release(lease)
 
     def request_rebalance(self) -> None:
@@ -86,10 +88,12 @@ class PartitionBalancer:
 
     def close(self) -> None:
         """Release all leases."""
-        self._held, self._member = {}, None
+        self._held = {}
+        self._member_lease = None
         self._leases.close()
 
     def _rebalance(self) -> None:
+        """Release or acquire partitions to reach this member's quota. Those that it took over do not count."""
         names = self._names()
         taken = {row.name for row in self._leases.table.rows() if row.held}
         rank = self._rank(taken)
@@ -108,16 +112,20 @@ class PartitionBalancer:
         """Return this process's rank among the members, joining first if necessary."""
         prefix = f"{self._role}-member:"
         numbers = {int(name.removeprefix(prefix)) for name in taken if name.startswith(prefix)}
-        if self._member is None or self._member[1].has_ended():
-            self._member = self._join(prefix, numbers)
-        members = sorted(numbers | {self._member[0]})
+        if self._member_lease is None or self._member_lease.has_ended():
+            self._member_number, self._member_lease = self._join(prefix, numbers)
+        members = sorted(numbers | {self._member_number})
         if members != self._members:
-            self._members, self._taken_over = members, {}
-        return members.index(self._member[0])
+            self._members = members
+            self._taken_over = {}
+        return members.index(self._member_number)
 
     def _join(self, prefix: str, numbers: set[int]) -> tuple[int, Lease]:
         for number in range(1, MAX_MEMBERS):
-            if number not in numbers and (lease := self._leases.take(f"{prefix}{number}")) is not None:
+            if number in numbers:
+                continue
+            lease = self._leases.take(f"{prefix}{number}")
+            if lease is not None:
                 return number, lease
         raise StoreUnavailable(f"the limit of {MAX_MEMBERS} {self._role} processes has been reached; run fewer")
 
@@ -142,7 +150,10 @@ class PartitionBalancer:
         self._taken_over = {name: until for name, until in self._taken_over.items() if until > now}
         self._free_since = {name: self._free_since.get(name, now) for name in free}
         for name, since in self._free_since.items():
-            if now - since >= self._takeover_after_s and self._acquire(name):
+            if now - since < self._takeover_after_s:
+                continue
+            acquired = self._acquire(name)
+            if acquired:
                 self._taken_over[name] = now + TAKEOVER_DURATION_S
                 log.warning("took over an unowned partition", role=self._role, name=name)
 
@@ -180,9 +191,8 @@ def plan_rebalance(
     owned = held & set(names)
     target = quota(len(names), members, rank)
     count_by_number = Counter(map(partition_number, owned))
-    kept = sorted(owned, key=lambda name: (-count_by_number[partition_number(name)], partition_number(name), name))[
-        :target
-    ]
+    ranked = sorted(owned, key=lambda name: (-count_by_number[partition_number(name)], partition_number(name), name))
+    kept = ranked[:target]
     kept_numbers = {partition_number(name) for name in kept}
     candidates = sorted(
         free, key=lambda name: (partition_number(name) not in kept_numbers, partition_number(name), name)

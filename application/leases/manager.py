@@ -182,8 +182,10 @@ class LeaseManager:
         """Release all leases and deregister as a lease owner."""
         self._stop.set()
         with self._lock:
-            owner, self._owner = self._owner, None
-            held, self._held = list(self._held.values()), {}
+            owner = self._owner
+            self._owner = None
+            held = list(self._held.values())
+            self._held = {}
         for lease in held:
             lease.end()
         if owner is not None:
@@ -206,7 +208,10 @@ class LeaseManager:
             except StoreUnavailable as error:
                 problem = error
             remaining_s = deadline - time.monotonic()
-            if remaining_s <= 0 or self._stop.wait(min(remaining_s, POLL_INTERVAL_S * default_rng.uniform(0.5, 1.0))):
+            if remaining_s <= 0:
+                raise problem
+            is_closed = self._stop.wait(min(remaining_s, POLL_INTERVAL_S * default_rng.uniform(0.5, 1.0)))
+            if is_closed:
                 raise problem
 
     def _ensure_registered(self) -> LeaseOwner:
@@ -233,7 +238,8 @@ class LeaseManager:
             owner = self._owner
             if owner is None:
                 continue
-            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_connected(owner):
+            is_due = self._clock() - self._renewed_at >= renew_interval_s
+            if is_due or not self.table.is_connected(owner):
                 try:
                     self._renew(owner)
                 except Exception:  # noqa: BLE001 - the renewal thread must survive any error
@@ -273,24 +279,26 @@ class LeaseManager:
                     self._lose(lease)
 
     def _lose_all(self) -> None:
-        owner, self._owner = self._owner, None
+        owner = self._owner
+        self._owner = None
         for lease in list(self._held.values()):
             self._lose(lease)
         if owner is not None:
             self.table.abandon(owner)
 
     def _lose(self, lease: Lease) -> None:
-        if self._held.pop(lease.epoch, None) is not None:
+        was_held = self._held.pop(lease.epoch, None) is not None
+        if was_held:
             self._lost.append((self._clock() + self.time.total_seconds(), lease))
             lease.mark_lost()
 
     def _release_lost(self) -> None:
         """Release leases lost at least one lease duration ago. If the store is unavailable, retry later."""
         with self._lock:
-            due = [entry for entry in self._lost if entry[0] <= self._clock()]
-        for entry in due:
+            due = [(release_at, lease) for release_at, lease in self._lost if release_at <= self._clock()]
+        for release_at, lease in due:
             try:
-                self.table.release(entry[1].grant)
+                self.table.release(lease.grant)
             except StoreUnavailable:
                 return
-            self._lost.remove(entry)
+            self._lost.remove((release_at, lease))

@@ -19,12 +19,12 @@ External services cannot check tokens, so a lease that protects external calls r
 import json
 import math
 import threading
-import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import uuid4
 
+from orderwright.application.leases.manager import boot_clock
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
@@ -45,15 +45,10 @@ from orderwright.infrastructure.etcd.json_encoding import (
 )
 from orderwright.infrastructure.postgres import fencing_tokens
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
+from orderwright.infrastructure.postgres.fencing_tokens import Fence, FencingTokens
 
 RELEASE_TIMEOUT_S = 2.0
 BATCH_SIZE = 64  # etcd allows at most 128 operations per transaction
-_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-
-
-def boot_clock() -> float:
-    return time.clock_gettime(_CLOCK)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -108,7 +103,8 @@ class EtcdLeases:
         """Register a lease owner."""
         requested_at = self._clock()
         lease = self._client.grant(_seconds(time))
-        key, value = self._client.key("holders", f"{lease:x}"), json.dumps({"name": name}).encode()
+        key = self._client.key("holders", f"{lease:x}")
+        value = json.dumps({"name": name}).encode()
         result = self._client.transact([absent(key)], [put(key, value, lease=lease)], [read(key)])
         changed = _write_revision(result, key, value)
         if changed is None:
@@ -122,7 +118,8 @@ class EtcdLeases:
         owner = self._owners.get(holder.id)
         if owner is None:
             raise StoreUnavailable("cannot acquire a lease, because this process is no longer registered in etcd")
-        key, requested_at = self._key_of(name), self._clock()
+        key = self._key_of(name)
+        requested_at = self._clock()
         current = self._client.transact([], [read(key), read(self._base_key)])
         if any(entry.key == key for entry in current.entries):
             return None
@@ -134,7 +131,8 @@ class EtcdLeases:
             return None
         grant = Grant(name=name, holder=holder.id, epoch=base + changed)
         owned = _OwnedKey(key=key, value=value, changed=changed, until=requested_at + time.total_seconds(), time=time)
-        return grant if self._record_fencing_token(grant, owned) else None
+        is_recorded = self._record_fencing_token(grant, owned)
+        return grant if is_recorded else None
 
     def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         """Renew an owner's leases. Return their fencing tokens, or None if the owner's registration has expired.
@@ -175,7 +173,9 @@ class EtcdLeases:
     def release(self, grant: Grant) -> bool:
         """Release a lease and return whether it was still held."""
         key = self._grants.pop(grant, None)
-        return key is not None and self._clock() < key.until and self._delete(key)
+        if key is None or self._clock() >= key.until:
+            return False
+        return self._delete(key)
 
     def unregister(self, holder: LeaseOwner) -> None:
         """Unregister an owner and release all its leases."""
@@ -219,20 +219,24 @@ class EtcdLeases:
         """
         self._grants[grant] = key
         try:
-            raised = self._fences.raise_to(grant.name, grant.epoch)
+            outcome = self._fences.raise_to(grant.name, grant.epoch)
         except BaseException:
             self.release(grant)
             raise
-        if raised is not True and self.release(grant) and raised is False:
+        if outcome is Fence.RAISED:
+            return True
+        released = self.release(grant)
+        if released and outcome is Fence.TOKEN_TOO_OLD:
             self._increase_base()
-        return raised is True
+        return False
 
     def _base(self, current: KvResult) -> int:
-        for entry in current.entries:
-            return int(entry.value)
+        """Return the offset of the tokens. The first process that finds none in etcd stores it."""
+        if current.entries:
+            return int(current.entries[0].value)
         value = str(self._fences.token_upper_bound()).encode()
         result = self._client.transact([absent(self._base_key)], [put(self._base_key, value)], [read(self._base_key)])
-        return int(next((entry.value for entry in result.entries), value))
+        return int(result.entries[0].value if result.entries else value)
 
     def _increase_base(self) -> None:
         """Raise `base` to PostgreSQL's highest token after etcd has lost data and issued an old one."""
@@ -247,7 +251,8 @@ class EtcdLeases:
 
         The second pass handles keys that an earlier request had already moved before its response was lost.
         """
-        requested_at, deadline_s = self._clock(), time.total_seconds() / 2
+        requested_at = self._clock()
+        deadline_s = time.total_seconds() / 2
         lease = self._client.grant(_seconds(time), deadline_s=deadline_s)
         renewed: set[str] = set()
         for _ in range(2):
@@ -256,16 +261,19 @@ class EtcdLeases:
                 batch = pending[start : start + BATCH_SIZE]
                 parts = [nested(_move_if_owned(key, lease)) for key in batch]
                 result = self._client.transact([], parts, deadline_s=deadline_s)
-                renewed |= {key.key for key, part in zip(batch, result.parts, strict=True) if _moved(key, part, result)}
+                for key, part in zip(batch, result.parts, strict=True):
+                    key.changed = _last_write(key, part, result)
+                    if part.succeeded:
+                        renewed.add(key.key)
         for key in keys:
             if key.key in renewed:
-                key.until, key.time = requested_at + time.total_seconds(), time
+                key.until = requested_at + time.total_seconds()
+                key.time = time
         return renewed
 
     def _delete(self, key: _OwnedKey) -> bool:
         """Delete an owned key. The timeout is short: the key expires anyway, and shutdown may release many."""
-        conditions, then = [equals(key.key, key.value)], [delete(key.key)]
-        result = self._client.transact(conditions, then, deadline_s=RELEASE_TIMEOUT_S)
+        result = self._client.transact([equals(key.key, key.value)], [delete(key.key)], deadline_s=RELEASE_TIMEOUT_S)
         # If a retry does not find the unexpired key, an earlier attempt must have deleted it.
         return result.succeeded or (result.retried and self._clock() < key.until)
 
@@ -302,11 +310,11 @@ def _write_revision(result: KvResult, key: str, value: bytes) -> int | None:
     return next((entry.changed for entry in result.entries if (entry.key, entry.value) == (key, value)), None)
 
 
-def _moved(key: _OwnedKey, part: KvResult, result: KvResult) -> bool:
-    """Update the key's last write revision and return whether the move succeeded."""
-    current = next((entry.changed for entry in part.entries if entry.value == key.value), key.changed)
-    key.changed = result.revision if part.succeeded else current
-    return part.succeeded
+def _last_write(key: _OwnedKey, move: KvResult, transaction: KvResult) -> int:
+    """Return the revision at which this owner last wrote the key, after an attempt to move it."""
+    if move.succeeded:
+        return transaction.revision
+    return next((entry.changed for entry in move.entries if entry.value == key.value), key.changed)
 
 
 def _move_if_owned(key: _OwnedKey, lease: int) -> Json:

@@ -5,6 +5,7 @@ PostgreSQL. Transactions of the previous owner then fail, because their token is
 """
 
 from datetime import timedelta
+from enum import Enum, auto
 from typing import Any
 
 from orderwright.application.ports.leases import Grant, LeaseLost
@@ -12,6 +13,14 @@ from orderwright.infrastructure.postgres.database import Connection, connect, tr
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("fencing_tokens")
+
+
+class Fence(Enum):
+    """The outcome of storing a token. `LOCKED` means that a transaction of the previous owner is still open."""
+
+    RAISED = auto()
+    TOKEN_TOO_OLD = auto()
+    LOCKED = auto()
 
 
 class FencingTokens:
@@ -28,16 +37,15 @@ class FencingTokens:
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
-    def raise_to(self, name: str, epoch: int) -> bool | None:
-        """Block writes with tokens older than `epoch`.
-
-        Return False if the stored token is already at or above `epoch`, and None if its row is locked.
-        """
+    def raise_to(self, name: str, epoch: int) -> Fence:
+        """Block writes with tokens older than `epoch`, which must be higher than the stored token."""
         arguments = {"name": name, "epoch": epoch}
         with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
             connection.execute(_SQL["begin"], arguments)
             accepted: bool | None = connection.execute(_SQL["raise"], arguments).fetchall()[0][0]
-        return accepted
+        if accepted is None:
+            return Fence.LOCKED
+        return Fence.RAISED if accepted else Fence.TOKEN_TOO_OLD
 
     def token_upper_bound(self) -> int:
         """Return an upper bound on all fencing tokens ever issued. This consumes a token."""

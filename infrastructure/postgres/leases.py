@@ -50,7 +50,9 @@ class PostgresLeases:
         if lock is None or lock.is_closed:
             return None
         rows = lock.rows(_SQL["renew"], {"holder": holder.id, "time": time})
-        return frozenset(epoch for _, epoch in rows if epoch is not None) if rows else None
+        if not rows:
+            return None
+        return frozenset(epoch for _, epoch in rows if epoch is not None)
 
     def is_connected(self, holder: LeaseOwner) -> bool:
         lock = self._liveness_locks.get(holder.id)

@@ -73,14 +73,16 @@ class WorkerLease:
     def acquire(self) -> LeaseOwner:
         """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`."""
         if self._current is not None:
-            former, self._current = self._current, None
+            former = self._current
+            self._current = None
             self._former.append(former)
             self._registry.abandon(former)
         requested_at = self._clock()
         reach("before_register")
         owner = self._registry.register(self._name, self._lease)
         with self._lock:
-            self._current, self._renewed_at = owner, requested_at
+            self._current = owner
+            self._renewed_at = requested_at
         self._clear_false_crashes()
         self.on_acquired()
         return owner
@@ -114,7 +116,8 @@ class WorkerLease:
         """Renew the lease, if any. Store errors are logged and not raised."""
         owner = self._current
         if owner is not None:
-            self._record_renewal(owner, *self._renew(owner))
+            renewed, requested_at = self._renew(owner)
+            self._record_renewal(owner, renewed=renewed, requested_at=requested_at)
             self._clear_false_crashes()  # after the renewal, because this can be slow
             reach("after_renew")
 
@@ -145,7 +148,7 @@ class WorkerLease:
             log.exception("lease not renewed")
             return False, requested_at
 
-    def _record_renewal(self, owner: LeaseOwner, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
+    def _record_renewal(self, owner: LeaseOwner, *, renewed: bool, requested_at: float) -> None:
         with self._lock:
             if owner is not self._current:
                 return
