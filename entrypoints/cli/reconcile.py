@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 from functools import partial
 from itertools import chain
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
@@ -148,32 +148,26 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
         start = None if since is None else _period_start(cli, runtime, since, days)
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
-        payments = runtime.gateway.payment_features
-        use_api = payments.listing and not statement and (payments.has_credentials(runtime.settings) or not count)
-        if days and not use_api:
-            raise typer.BadParameter(
-                "this option applies only when payments are read from Stripe's API, not from a --statement file",
-                param_hint="--days",
-            )
-        if use_api:
-            money = _compare_provider(runtime, days, start, timedelta(seconds=timeout), summary_lines)
-        elif count and not statement and not runtime.gateway.statement_url:
-            cli.echo(
-                "the payment gateway's transactions are not available: comparing stock only; pass --statement "
-                "to compare payments"
-            )
-            money = iter(())
-        elif statement and (export := runtime.gateway.export(statement)):
-            money = _compare_export(runtime, export, start, summary_lines)
-        else:
-            money = _compare_payments(runtime, statement, start, timedelta(seconds=timeout), summary_lines)
+        money = _compare_payments(cli, runtime, _Scope(statement, count, days, start, timeout), summary_lines)
         differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted, start)))
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
-        for line in chain(summary_lines, [NOT_CHECKED.format(format_time(start))] if start else []):
+        if start:
+            summary_lines.append(NOT_CHECKED.format(format_time(start)))
+        for line in summary_lines:
             cli.echo(line)
     if differences.number > limit:
         cli.echo(f"{limit} of {differences.number} differences shown; --limit shows more")
     return FAILED if differences.number else 0
+
+
+class _Scope(NamedTuple):
+    """The options that decide which payments are compared, and from which source."""
+
+    statement: Path | None
+    count: Path | None
+    days: int | None
+    since: datetime | None
+    timeout_s: float
 
 
 class DifferenceCounter:
@@ -204,7 +198,32 @@ def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) ->
     return start
 
 
-def _compare_payments(
+def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
+    """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
+    features = runtime.gateway.payment_features
+    use_api = (
+        features.listing and not scope.statement and (features.has_credentials(runtime.settings) or not scope.count)
+    )
+    if use_api:
+        return _compare_provider(runtime, scope.days, scope.since, timedelta(seconds=scope.timeout_s), summary_lines)
+    if scope.days:
+        raise typer.BadParameter(
+            "this option applies only when payments are read from Stripe's API, not from a --statement file",
+            param_hint="--days",
+        )
+    if scope.count and not scope.statement and not runtime.gateway.statement_url:
+        cli.echo(
+            "the payment gateway's transactions are not available: comparing stock only; pass --statement "
+            "to compare payments"
+        )
+        return iter(())
+    export = runtime.gateway.export(scope.statement) if scope.statement else None
+    if export:
+        return _compare_export(runtime, export, scope.since, summary_lines)
+    return _compare_ledger(runtime, scope.statement, scope.since, timedelta(seconds=scope.timeout_s), summary_lines)
+
+
+def _compare_ledger(
     runtime: "Runtime", statement: Path | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
 ) -> "Iterator[Difference]":
     """Yield payment differences, then append the totals to `summary_lines`."""
@@ -225,18 +244,19 @@ def _compare_payments(
             f"statement; pass a statement that starts a day before {format_time(min(recent.not_covered))}"
         )
     for operation, currency in sorted({*money.recorded_totals, *money.gateway_totals}):
-        recorded, external = money.recorded_totals[operation, currency], money.gateway_totals[operation, currency]
-        summary_lines.append(
-            f"{operation}: recorded {format_money(recorded, currency)}, "
-            f"at the gateway {format_money(external, currency)}"
-            + ("" if recorded == external else f", difference {format_money(external - recorded, currency)}")
-        )
+        recorded = money.recorded_totals[operation, currency]
+        external = money.gateway_totals[operation, currency]
+        line = f"{operation}: recorded {format_money(recorded, currency)}, at the gateway {format_money(external, currency)}"
+        if recorded != external:
+            line += f", difference {format_money(external - recorded, currency)}"
+        summary_lines.append(line)
 
 
 def _compare_provider(
     runtime: "Runtime", days: int | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
 ) -> "Iterator[Difference]":
-    query, created = runtime.queries.reconciliation, datetime.now(UTC) - timedelta(days=days) if days else None
+    query = runtime.queries.reconciliation
+    created = datetime.now(UTC) - timedelta(days=days) if days else None
     with progress("reading payments") as show:
         comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, timeout, show)
         yield from _suggest_sync(comparison.compare_changes(since) if since else comparison.compare(), summary_lines)
