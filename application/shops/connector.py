@@ -27,7 +27,8 @@ from orderwright.domain.streams import require_order_id
 BATCH = 50
 OVERLAP = timedelta(minutes=5)
 """A change can appear in the shop's list later than its time says. A sweep looks back further."""
-SWEEP_INTERVAL, SWEEP_OVERLAP = timedelta(hours=6), timedelta(days=1)
+SWEEP_INTERVAL = timedelta(hours=6)
+SWEEP_OVERLAP = timedelta(days=1)
 TIME_RESOLUTION = timedelta(seconds=2)
 """A second change within this time can leave an order's modification time as it was."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
@@ -76,7 +77,10 @@ class ShopConnector:
                 self._list(cursor, since, lease)
             self._follow_events(lease)
             deadline = time.monotonic() + limit_s
-            while time.monotonic() < deadline and (rows := self.store.due(self.name, BATCH)):
+            while time.monotonic() < deadline:
+                rows = self.store.due(self.name, BATCH)
+                if not rows:
+                    break
                 yield from self.queue.process(rows, cursor, lease)
         except OrderwrightError as error:
             if not isinstance(error, BreakerOpen | StoreUnavailable):
@@ -89,20 +93,22 @@ class ShopConnector:
 
     def preview(self, since: datetime | None) -> Iterator[Entry]:
         """Yield what a pass would do, and the stock that it would publish if that were on. Write nothing."""
-        cursor, products = self._cursor(since), self.stock.read()
+        cursor = self._cursor(since)
+        products = self.stock.read()
         listed = (key for page in self._pages(cursor, since) for key in page.orders)
         changed = [order_id for order_ids, _ in self._own_changes(self.open_feed()) for order_id in order_ids]
-        rows, seen = {(shop, row.shop_order_id): row for shop, row in self.store.units()}, set[str]()
+        rows_with_units = {(shop, row.shop_order_id): row for shop, row in self.store.units()}
+        seen = set[str]()
         for page in batches(chain(listed, self.store.pending(self.name, changed)), BATCH):
             ids = [key for key in dict.fromkeys(page) if key not in seen]
             seen.update(ids)
             known = {row.shop_order_id: row for row in self.store.rows(self.name, ids)}
             for outcome in self.queue.read([known.get(key) or ShopOrderRow(shop_order_id=key) for key in ids], cursor):
-                rows.pop((self.name, outcome.row.shop_order_id), None)
+                rows_with_units.pop((self.name, outcome.row.shop_order_id), None)
                 if outcome.row.uncounted or outcome.row.included:
-                    rows[self.name, outcome.row.shop_order_id] = outcome.row
+                    rows_with_units[self.name, outcome.row.shop_order_id] = outcome.row
                 yield from outcome.entries(with_writes=True)
-        yield from self.stock.preview(products, ((shop, row) for (shop, _), row in rows.items()))
+        yield from self.stock.preview(products, ((shop, row) for (shop, _), row in rows_with_units.items()))
 
     def has_work(self) -> bool:
         """Return whether a webhook, a retry or an event may have made an order due."""
@@ -112,32 +118,35 @@ class ShopConnector:
     def _cursor(self, since: datetime | None) -> ShopCursor:
         """Return the stored cursor, or a new one. An earlier `since` moves the start date back."""
         if cursor := self.store.cursor(self.name):
-            return (
-                cursor._replace(start=min(cursor.start, since), position=min(cursor.position, since))
-                if since
-                else cursor
-            )
+            if since is None:
+                return cursor
+            return cursor._replace(start=min(cursor.start, since), position=min(cursor.position, since))
         if since is None:
             raise CommandRefused(
                 f"the shop {self.name} is not connected yet. Choose the date from which its orders ship, and run "
                 f"`orderwright shops sync {self.name} --since DATE --dry-run` to see them"
             )
-        now = next(self.calls.stream(self.calls.api.changes(self.now() + timedelta(days=1)))).now
+        empty_listing = self.calls.api.changes(self.now() + timedelta(days=1))  # only to read the shop's clock
+        now = next(self.calls.stream(empty_listing)).now
         return ShopCursor(start=since, connected_at=now, position=min(since, now), swept_at=now)
 
     def _pages(self, cursor: ShopCursor, since: datetime | None) -> Iterator[ChangePage]:
         """List the changes. At first and in a sweep, also list older orders that are open on either side."""
         overlap = SWEEP_OVERLAP if _needs_sweep(cursor) else OVERLAP
         start = max(cursor.position - overlap, min(cursor.start, cursor.connected_at))
-        if since or cursor.position < cursor.connected_at - OVERLAP or _needs_sweep(cursor):
+        is_catching_up = cursor.position < cursor.connected_at - OVERLAP
+        if since or is_catching_up or _needs_sweep(cursor):
             pages = self.calls.stream(self.calls.api.open_orders())
-            yield (page := next(pages))
+            first = next(pages)
+            yield first
             yield from pages
-            for ids in batches(filter(None, self.queue.orders.from_files(self.store.unshipped_orders())), BATCH):
-                yield ChangePage(dict.fromkeys(ids, page.now), page.now)
+            from_files = self.queue.orders.from_files(self.store.unshipped_orders())
+            for ids in batches(filter(None, from_files), BATCH):
+                yield ChangePage(dict.fromkeys(ids, first.now), first.now)
         yield from self.calls.stream(self.calls.api.changes(min(start, since or start)))
 
     def _list(self, cursor: ShopCursor, since: datetime | None, lease: Lease) -> None:
+        """Queue the changed orders, and move the cursor to the earliest time that the shop's clock showed."""
         feed = self.open_feed()
         feed.create_subscription(subscription_name(self.name), feed.head())
         reads_again = since is not None and self.store.cursor(self.name) is not None
@@ -146,9 +155,10 @@ class ShopConnector:
             self.store.wake_orders(self.name, self.store.unshipped_orders())  # no list shows a deleted order
         times = list[datetime]()
         for page in self._pages(cursor, since):
-            times = [min([page.now, *times])]
+            times.append(page.now)
             self.store.enqueue(self.name, page.orders, _NEVER if reads_again else page.now - TIME_RESOLUTION)
-        cursor = cursor._replace(position=times[0], swept_at=times[0] if _needs_sweep(cursor) else cursor.swept_at)
+        position = min(times)
+        cursor = cursor._replace(position=position, swept_at=position if _needs_sweep(cursor) else cursor.swept_at)
         self.store.save_cursor(self.name, cursor, lease.guard, is_current=True)
 
     def _follow_events(self, lease: Lease) -> None:
@@ -159,7 +169,8 @@ class ShopConnector:
 
     def _own_changes(self, feed: EventFeed) -> Iterator[tuple[list[str], int]]:
         """Yield the orders that have changed in Orderwright, with the position up to which they are complete."""
-        if (position := feed.checkpoint(subscription_name(self.name))) is not None:
+        position = feed.checkpoint(subscription_name(self.name))
+        if position is not None:
             for page in read_pages(feed, _OWN_CHANGES, after=position):
                 yield list({require_order_id(event.stream) for event in page.events}), page.position
 

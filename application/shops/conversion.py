@@ -19,11 +19,10 @@ def to_submission(order: OrderSnapshot, options: ImportOptions) -> OrderSubmissi
 
 
 def describe_refusal(refusal: CommandRefused) -> str:
-    errors = (
-        refusal.errors
-        if isinstance(refusal, Refusal)
-        else [FieldError(field=refusal.field or "", reason=refusal.reason)]
-    )
+    if isinstance(refusal, Refusal):
+        errors = refusal.errors
+    else:
+        errors = (FieldError(field=refusal.field or "", reason=refusal.reason),)
     return "; ".join(f"{error.field} {_reason(error)}".strip() for error in errors[:3])[:500]
 
 

@@ -23,8 +23,9 @@ from orderwright.domain.values import Address, Money
 
 def original_person(draft: Draft) -> Person | None:
     """Return the personal data as it was imported, or None after an erasure."""
-    keys, first = draft.context.key_store, (*draft.view.order.former_people, require_placed(draft.view).person)[0]
-    return keys.decrypt_person(first) if keys else None
+    keys = draft.context.key_store
+    people = (*draft.view.order.former_people, require_placed(draft.view).person)
+    return keys.decrypt_person(people[0]) if keys else None
 
 
 def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
@@ -33,12 +34,14 @@ def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
         address = _address(order)
     except CommandRefused:
         return _hash(draft, "invalid")
-    if address == original.ship_to or (draft.before.line_ids and _loosely(address) == _loosely(original.ship_to)):
+    is_from_file = bool(draft.before.line_ids)
+    if address == original.ship_to or (is_from_file and _loosely(address) == _loosely(original.ship_to)):
         return ""
     return _hash(draft, structs.astuple(address))
 
 
 def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None:
+    """Apply an address that has changed since the last read, or report why it cannot be applied."""
     if require_placed(draft.view).service is Service.PICK_UP:
         return
     draft.remember(address=address_hash(draft, order, original))
@@ -50,7 +53,8 @@ def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None
             refusal = draft.run(ChangeAddress, address=_address(order))
         except CommandRefused as invalid:
             refusal = invalid
-        problem = describe_refusal(refusal) if refusal else problem
+        if refusal:
+            problem = describe_refusal(refusal)
     if problem:
         draft.conflict(f"the address changed in the shop, but {problem}")
 
@@ -61,20 +65,26 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
         submission = to_submission(order, options)
     except CommandRefused:
         return
-    placed, before = draft.view.order.original or require_placed(draft.view), draft.before
+    placed = draft.view.order.original or require_placed(draft.view)
+    before = draft.before
     texts = {line.line_id: dict(original.line_texts).get(line.number, "") for line in placed.ordered_lines()}
-    changed = [
-        line for line in submission.lines if texts.get(line.line_id or "?", line.text or "") != (line.text or "")
-    ]
+    changed = []
+    for line in submission.lines:
+        text = line.text or ""
+        if texts.get(line.line_id or "?", text) != text:  # a new line has no earlier text to differ from
+            changed.append(line)
     changes = [f"the options or personalization of {line.sku}" for line in changed]
-    changes += [f"the shipping service ({submission.service})"] if submission.service != placed.service else []
+    if submission.service != placed.service:
+        changes.append(f"the shipping service ({submission.service})")
     details = _hash(draft, [changes, [line.text for line in changed]]) if changes else ""
     draft.remember(details=details, total=submission.total)
     if details != before.details and can_still_ship(draft.view):
         draft.conflict(f"{' and '.join(changes[:5]) or 'the service or personalization'} changed in the shop")
+    has_new_total = before.total not in {0, submission.total}
     is_explained = draft.read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
-    if before.total not in {0, submission.total} and not is_explained and can_still_ship(draft.view):
-        old, new = (format_money(Money(amount=n, currency=order.currency)) for n in (before.total, submission.total))
+    if has_new_total and not is_explained and can_still_ship(draft.view):
+        old = format_money(Money(amount=before.total, currency=order.currency))
+        new = format_money(Money(amount=submission.total, currency=order.currency))
         draft.conflict(f"the total changed in the shop from {old} to {new}")
 
 
@@ -84,13 +94,14 @@ def _address(order: OrderSnapshot) -> Address:
 
 def _loosely(address: Address) -> str:
     """Omit what a CSV export writes differently from the API."""
-    return re.sub(
-        r"[\s,.]", "", "|".join(part or "" for part in structs.astuple(structs.replace(address, region=None)))
-    ).casefold()
+    parts = structs.astuple(structs.replace(address, region=None))
+    text = "|".join(part or "" for part in parts)
+    return re.sub(r"[\s,.]", "", text).casefold()
 
 
 def _hash(draft: Draft, value: object) -> str:
     """Hash with the customer's key, so that the result says nothing after an erasure."""
-    keys, owner = draft.context.key_store, require_placed(draft.view).person.owner
+    keys = draft.context.key_store
+    owner = require_placed(draft.view).person.owner
     key = keys.key(owner) if keys and owner else None
     return key.digest(ascii(value))[:16] if key else "changed"

@@ -1,6 +1,7 @@
 """Collect the events with which one order follows its state in the shop."""
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import Any
 
 from msgspec import structs
@@ -23,8 +24,10 @@ class Draft:
     """The order with the changes so far. `before` is the last read, and `read` what this read will record."""
 
     def __init__(self, view: OrderView, before: ShopOrderRead, context: CommandContext) -> None:
-        self.view = self.initial = view
-        self.before = self.read = before
+        self.initial = view
+        self.view = view
+        self.before = before
+        self.read = before
         self.context = context
         self.order_id = decode_id(view.order_id)
         self.changes: Changes = ()
@@ -61,19 +64,24 @@ class Draft:
             self.hold(name)
 
     def hold(self, name: str) -> None:
-        by, now = self.context.actor, self.context.now
-        self.add(on_order(self.view, PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=by, at=now)))
+        hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=self.context.actor, at=self.context.now)
+        self.add(on_order(self.view, hold))
 
     def shop_id(self, line: OrderLine) -> str:
         """Return the shop's ID of a line, or "". One that an operator added belongs to the only line with its SKU."""
-        if line_id := line.line_id or dict(enumerate(self.read.line_ids, 1)).get(line.replaces or line.number):
+        if line.line_id:
+            return line.line_id
+        matched_ids = dict(enumerate(self.read.line_ids, 1))
+        if line_id := matched_ids.get(line.replaces or line.number):
             return line_id
-        same = [other.id for other in self.read.lines if other.sku == decode_id(line.sku)]
-        return same[0] if line.edit and not line.bundle and len(same) == 1 else ""
+        same_sku = [other.id for other in self.read.lines if other.sku == decode_id(line.sku)]
+        is_added = line.edit and not line.bundle
+        return same_sku[0] if is_added and len(same_sku) == 1 else ""
 
     def by_shop_line(self, units: tuple[Units, ...]) -> dict[str, Counter[int]]:
         """Return quantities by line number for each of the shop's lines. Complete bundles count as their line."""
-        placed, grouped = require_placed(self.view), dict[str, Counter[int]]()
+        placed = require_placed(self.view)
+        grouped = dict[str, Counter[int]]()
         lines = placed.lines_by_number()
         for number, quantity in by_line(as_ordered(placed.bundles, units)).items():
             if line_id := self.shop_id(lines[number]):
@@ -98,22 +106,24 @@ class Draft:
         parts = [part for part in self.view.order.assignments if part.fulfillment_id in left]
         return self.totals(tuple(units for part in parts for units in part.units))
 
+    def to_ship(self) -> Counter[str]:
+        """Return the unshipped units by the ID of the shop's line."""
+        return Counter({line_id: lines.total() for line_id, lines in self.unshipped().items()})
+
     def kept(self) -> Counter[str]:
         """Return the units that have shipped or are still to ship."""
-        return self.shipped() + Counter({line_id: lines.total() for line_id, lines in self.unshipped().items()})
+        return self.shipped() + self.to_ship()
 
 
 def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRead:
-    """Describe the order as it was imported, in the form of a read. Lines without IDs are matched by SKU."""
+    """Describe the order as it was imported, in the form of a read."""
     placed = view.order.original or require_placed(view)
     lines = [line for line in placed.ordered_lines() if not line.digital]
-    line_ids, candidates = {}, list(order.lines)
-    for line in (line for line in lines if not line.line_id):
-        same = [other for other in candidates if other.sku == decode_id(line.sku)]
-        match = next((other for other in same if other.quantity == line.quantity), same[0] if same else None)
-        line_ids[line.number] = match.id if match else f"line-{line.number}"
-        candidates = [other for other in candidates if other is not match]
-    as_read = [ShopLine(id=n.line_id or line_ids[n.number], sku=decode_id(n.sku), quantity=n.quantity) for n in lines]
+    line_ids = _match_by_sku([line for line in lines if not line.line_id], order.lines)
+    as_read = [
+        ShopLine(id=line.line_id or line_ids[line.number], sku=decode_id(line.sku), quantity=line.quantity)
+        for line in lines
+    ]
     is_same_currency = order.currency == placed.total.currency
     return ShopOrderRead(
         shop=shop,
@@ -127,3 +137,15 @@ def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRea
         line_ids=tuple(line_ids.get(number, "") for number in range(1, max(line_ids, default=0) + 1)),
         surplus=max(0, (order.received or 0) - placed.total.amount) if is_same_currency else 0,
     )
+
+
+def _match_by_sku(lines: Sequence[OrderLine], candidates: Sequence[ShopLine]) -> dict[int, str]:
+    """Return the ID of a shop's line for each line number. Among equal SKUs, prefer an equal quantity."""
+    line_ids = {}
+    for line in lines:
+        same_sku = [other for other in candidates if other.sku == decode_id(line.sku)]
+        same_quantity = [other for other in same_sku if other.quantity == line.quantity]
+        match = next(iter(same_quantity or same_sku), None)
+        line_ids[line.number] = match.id if match else f"line-{line.number}"
+        candidates = [other for other in candidates if other is not match]
+    return line_ids

@@ -41,7 +41,8 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
     lines = _with_virtual_lines(draft, order)
     if lines == draft.before.lines:
         return True
-    difference, state = _compare(draft, lines), draft.view.order
+    difference = _compare(draft, lines)
+    state = draft.view.order
     if state.editing or (state.cancelling and difference.add):
         return False
     draft.remember(lines=lines)
@@ -53,9 +54,8 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
             difference.doubts.append(describe_refusal(refusal))
     if difference.doubts:
         changes = ", ".join(difference.changes[:10]) or "its lines"
-        draft.conflict(
-            f"the order changed in the shop ({changes}), but {'; '.join(list(dict.fromkeys(difference.doubts))[:3])}"
-        )
+        doubts = list(dict.fromkeys(difference.doubts))
+        draft.conflict(f"the order changed in the shop ({changes}), but {'; '.join(doubts[:3])}")
     return True
 
 
@@ -86,56 +86,74 @@ def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, .
         virtual = [line for line in order.exported.amounts().lines if line.digital] if missing else []
     except CommandRefused:
         virtual = []
-    ids, skus = {line.line_id for line in virtual}, {line.sku for line in virtual if draft.before.line_ids}
-    lines = [*order.lines, *(line for line in missing if line.id in ids or line.sku in skus)]
-    return tuple(sorted(lines, key=lambda line: line.id))
+    ids = {line.line_id for line in virtual}
+    skus = {line.sku for line in virtual} if draft.before.line_ids else set()  # a file has no line IDs
+    now_virtual = [line for line in missing if line.id in ids or line.sku in skus]
+    return tuple(sorted([*order.lines, *now_virtual], key=lambda line: line.id))
 
 
 def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> Iterator[str]:
+    """Yield the reasons why the shop's lines may not say what its staff want."""
     refunded = {line.id: line.refunded for line in draft.before.lines}
-    if refunded.keys() - {line.id for line in lines} and (cause := unreadable_amounts(order)):
+    removed_ids = refunded.keys() - {line.id for line in lines}
+    cause = unreadable_amounts(order) if removed_ids else ""
+    if cause:
         yield cause
     if order.updated_at < draft.before.modified_at:
         yield "the shop shows an older version of the order, perhaps from a backup"
-    shipped, unreported = draft.shipped(), unreported_units(draft, order)
+    shipped = draft.shipped()
+    unreported = unreported_units(draft, order)
     for line in lines:
-        is_refunded = line.refunded > refunded.get(line.id, 0) and shipped[line.id] > line.quantity - line.refunded
-        if is_refunded and unreported[line.id]:  # so staff cannot have meant a return
+        has_new_refund = line.refunded > refunded.get(line.id, 0)
+        covers_shipped = shipped[line.id] > line.quantity - line.refunded
+        if has_new_refund and covers_shipped and unreported[line.id]:  # so staff cannot have meant a return
             yield f"{shipped[line.id]} x {line.sku} had already shipped"
 
 
 def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
-    before, now = {line.id: line for line in draft.before.lines}, {line.id: line for line in lines}
-    unshipped, shipped, difference = draft.unshipped(), draft.shipped(), _Difference()
+    before = {line.id: line for line in draft.before.lines}
+    now = {line.id: line for line in lines}
+    unshipped = draft.unshipped()
+    shipped = draft.shipped()
+    difference = _Difference()
     for line_id, line in (before | now).items():
         absent = ShopLine(id=line_id, sku=line.sku, quantity=0)
-        old, new = before.get(line_id, absent), now.get(line_id, absent)
+        old = before.get(line_id, absent)
+        new = now.get(line_id, absent)
         _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
     return difference
 
 
 def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped: int, result: _Difference) -> None:
-    sku, refunded = old.sku or new.sku, new.refunded - old.refunded
-    change, excess = new.quantity - old.quantity, unshipped.total() + shipped - (new.quantity - new.refunded)
-    result.changes += [f"{sku} from {old.quantity} to {new.quantity}"] if change else []
-    result.changes += [f"{refunded} x {sku} refunded"] if refunded > 0 else []
-    if unshipped and old.sku and new.sku and normalize("NFC", old.sku) != normalize("NFC", new.sku):
+    """Add one line's change to `result`, but only as far as Orderwright's units still differ from the shop's."""
+    sku = old.sku or new.sku
+    refunded = new.refunded - old.refunded
+    added = new.quantity - old.quantity
+    excess = unshipped.total() + shipped - (new.quantity - new.refunded)  # units beyond those that the shop expects
+    to_remove = min(refunded - added, excess)
+    has_new_sku = old.sku and new.sku and normalize("NFC", old.sku) != normalize("NFC", new.sku)
+    if added:
+        result.changes.append(f"{sku} from {old.quantity} to {new.quantity}")
+    if refunded > 0:
+        result.changes.append(f"{refunded} x {sku} refunded")
+    if unshipped and has_new_sku:
         result.doubts.append(f"the SKU {old.sku} is now {new.sku}")
     elif refunded < 0 and excess < 0:
         result.doubts.append(f"a refund of {sku} was deleted after its units were cancelled")
-    elif change > refunded and excess < 0:
-        result.add[new.id] = min(change - refunded, -excess)
-    elif (count := min(refunded - change, excess)) > 0:
-        if change < 0 and shipped > new.quantity:
+    elif added > refunded and excess < 0:
+        result.add[new.id] = min(added - refunded, -excess)
+    elif to_remove > 0:
+        if added < 0 and shipped > new.quantity:
             result.doubts.append(f"{shipped} x {sku} had already shipped")
         elif refunded > 0 and shipped and unshipped:
             result.doubts.append(f"the shop does not say whether shipped or unshipped units of {sku} were refunded")
         for number, quantity in sorted(unshipped.items(), reverse=True):
-            result.remove += {number: min(quantity, count)}
-            count -= min(quantity, count)
+            result.remove += {number: min(quantity, to_remove)}
+            to_remove -= min(quantity, to_remove)
 
 
 def _apply(draft: Draft, order: OrderSnapshot, difference: _Difference, options: ImportOptions) -> None:
+    """Cancel or edit. A higher total counts as paid only if the shop shows the payment. Raises `CommandRefused`."""
     if not difference.add:
         refusal = cancel(draft, difference.remove)
     else:
@@ -151,14 +169,24 @@ def _apply(draft: Draft, order: OrderSnapshot, difference: _Difference, options:
 
 def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions) -> list[NewLine]:
     """Price the added units like the rest of their line in the shop."""
-    submission, lines = to_submission(order, options), []
+    submission = to_submission(order, options)
+    lines = []
     for line, share in zip(submission.lines, prorate_tax_and_discount(submission).lines, strict=True):
-        if quantity := added[line.line_id or ""]:
-            if line.text:
-                raise CommandRefused(f"the added units of {line.sku} have options or personalization")
-            amount, tax, grams = (n * quantity // line.quantity for n in (line.amount + share, line.tax, line.weight_g))
-            details = {"name": line.name or "", "line_id": line.line_id or ""}
-            lines.append(NewLine(sku=line.sku, quantity=quantity, amount=amount, tax=tax, weight_g=grams, **details))
+        quantity = added[line.line_id or ""]
+        if not quantity:
+            continue
+        if line.text:
+            raise CommandRefused(f"the added units of {line.sku} have options or personalization")
+        new_line = NewLine(
+            sku=line.sku,
+            quantity=quantity,
+            amount=(line.amount + share) * quantity // line.quantity,
+            tax=line.tax * quantity // line.quantity,
+            weight_g=line.weight_g * quantity // line.quantity,
+            name=line.name or "",
+            line_id=line.line_id or "",
+        )
+        lines.append(new_line)
     if len(lines) != len(added):
         raise CommandRefused("the shop gives no price for the added units")
     return lines

@@ -59,18 +59,20 @@ class OrderQueue:
 
     def process(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor, lease: Lease) -> Iterator[Entry]:
         """Read the rows together, except that an order which has failed is read alone and cannot fail others again."""
-        linked, new = (
-            [row for row in rows if not row.failures and bool(row.order_id) is kind] for kind in (True, False)
-        )
-        for group in filter(None, (linked, new, *([row] for row in rows if row.failures))):
-            read_at, before = time.monotonic(), {row.shop_order_id: row for row in group}
+        linked = [row for row in rows if row.order_id and not row.failures]
+        new = [row for row in rows if not row.order_id and not row.failures]
+        alone = [[row] for row in rows if row.failures]
+        for group in filter(None, [linked, new, *alone]):
+            read_at = time.monotonic()
+            before = {row.shop_order_id: row for row in group}
             outcomes = self.read(group, cursor)
             self._save(lease, *(outcome for outcome in outcomes if not (outcome.report or outcome.complete)))
             for outcome in outcomes:
                 yield from outcome.entries()
                 if outcome.report or outcome.complete:
-                    fresh = outcome if time.monotonic() - read_at < FRESH_S else replace(outcome, order=None)
-                    yield from self._write(fresh, before[outcome.row.shop_order_id], lease)
+                    is_fresh = time.monotonic() - read_at < FRESH_S
+                    to_write = outcome if is_fresh else replace(outcome, order=None)  # `_write` then reads it again
+                    yield from self._write(to_write, before[outcome.row.shop_order_id], lease)
 
     def read(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor) -> list[Outcome]:
         """Read and apply the orders, and return an outcome for each."""
@@ -83,9 +85,8 @@ class OrderQueue:
             raise
         except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
             done = {outcome.row.shop_order_id for outcome in outcomes}
-            outcomes += [
-                self._failed(row, error, is_alone=len(rows) == 1) for row in rows if row.shop_order_id not in done
-            ]
+            unfinished = [row for row in rows if row.shop_order_id not in done]
+            outcomes += [self._failed(row, error, is_alone=len(rows) == 1) for row in unfinished]
         return outcomes
 
     def _fetch(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
@@ -99,8 +100,10 @@ class OrderQueue:
         """Report the order's parcels one by one, and then complete it."""
         row = replace(outcome.row, failures=before.failures, problem=before.problem)
         try:
-            outcome = outcome if outcome.order else self._reread(row)
-            while outcome.order and (parcel := outcome.report):
+            if not outcome.order:
+                outcome = self._reread(row)
+            while outcome.order and outcome.report:
+                parcel = outcome.report
                 if outcome.row.writing:  # an earlier report is neither found nor certain to have failed
                     self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
                     return
@@ -108,8 +111,9 @@ class OrderQueue:
                 self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
                 try:
                     incident = self._send(partial(self._report, outcome.order, parcel), lease)
-                except (Transient, Poison) as error:  # unless the outcome is unknown, the shop has executed nothing
-                    row = row if isinstance(error, OutcomeUnknown) else replace(row, writing=0, writing_until=None)
+                except (Transient, Poison) as error:
+                    if not isinstance(error, OutcomeUnknown):  # the shop has executed nothing
+                        row = replace(row, writing=0, writing_until=None)
                     raise
                 yield Entry(outcome.label, "report", describe_parcel(parcel))
                 outcome = self._reread(row, parcel.number, incident)
@@ -120,10 +124,13 @@ class OrderQueue:
         except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
             outcome = self._failed(row, error, is_alone=True)
         self._save(lease, outcome)
-        yield from outcome.entries() if outcome.action == "problem" else ()
+        if outcome.action == "problem":
+            yield from outcome.entries()
 
     def _report(self, order: OrderSnapshot, parcel: ParcelReport) -> None:
-        link = parcel.tracking and (parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking))
+        link = ""
+        if parcel.tracking:
+            link = parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking)
         self.calls.api.report(order, replace(parcel, tracking_url=link), notify=self.notifies)
 
     def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
@@ -145,10 +152,12 @@ class OrderQueue:
         return ""
 
     def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
+        """Schedule a retry: at once if other orders shared the request, and otherwise with a growing delay."""
         if isinstance(error, OrderwrightError):
             reason, message = split_quote(str(error))
         else:
-            reason, message = type(error).__name__, ""
+            reason = type(error).__name__
+            message = ""
             loggable, _ = separate_message(error)
             log.error("cannot synchronize an order", shop=self.name, shop_order_id=row.shop_order_id, exc_info=loggable)
         label = decode_id(row.order_id) or row.shop_order_id

@@ -71,22 +71,26 @@ class SyncShopOrder(OrderCommand):
 
     def stock_streams(self, view: OrderView) -> set[str]:
         may_ship = self.order and (self.order.shipments or self.order.status == "completed")
-        return {name for number in shipments.staff_parcels(view) if may_ship for name in parcel_stock(view, number)}
+        if not may_ship:
+            return set()
+        return {name for number in shipments.staff_parcels(view) for name in parcel_stock(view, number)}
 
     def new_skus(self, view: OrderView) -> set[str]:
         if self.order is None:
             return set()
-        before = {
-            line.id: line.quantity for line in (view.process.shop.last_read or first_read(view, self.order, "")).lines
-        }
+        last_read = view.process.shop.last_read or first_read(view, self.order, "")
+        before = {line.id: line.quantity for line in last_read.lines}
         return {encode_id(line.sku) for line in self.order.lines if line.sku and line.quantity > before.get(line.id, 0)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         last_read = view.process.shop.last_read
         if self.order is not None:
-            result = self._sync(Draft(view, last_read or first_read(view, self.order, self.shop), context), self.order)
+            before = last_read or first_read(view, self.order, self.shop)
+            result = self._sync(Draft(view, before, context), self.order)
+        elif last_read:
+            result = _gone(Draft(view, last_read, context))
         else:
-            result = _gone(Draft(view, last_read, context)) if last_read else SyncResult(view, ())
+            result = SyncResult(view, ())
         self.results.append(result)
         return result.changes
 
@@ -94,38 +98,40 @@ class SyncShopOrder(OrderCommand):
         return super().audit_type(change) if any(isinstance(event, self.records) for _, event in change.events) else ""
 
     def _sync(self, draft: Draft, order: OrderSnapshot) -> SyncResult:
-        is_first_read, original = draft.view.process.shop.last_read is None, details.original_person(draft)
+        """Apply a read of the order, unless it is another order or unreadable, and choose the next write."""
+        is_first_read = draft.view.process.shop.last_read is None
+        original = details.original_person(draft)
         if order.created_at != draft.before.created_at:
-            has_same_lines = set(order.lines) == set(draft.before.lines)
-            if not (
-                has_same_lines and original and details.address_hash(draft, order, original) == draft.before.address
-            ):
+            if not _has_same_lines_and_address(draft, order, original):
                 return _gone(draft)._replace(is_other_order=True)
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
-        if not order.lines and order.status not in ENDED and (cause := unreadable_amounts(order)):
+        lacks_lines = not order.lines and order.status not in ENDED
+        cause = unreadable_amounts(order) if lacks_lines else ""
+        if cause:
             draft.conflict(f"the order cannot be read from the shop: {cause}", once=True)
             return SyncResult(draft.view, draft.changes)
+
         draft.remember(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
         lines.check_cancellations(draft)
         self._follow(draft, order, original, is_first_read=is_first_read)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
-        has_shipped_all = bool(draft.view.process.shop.reports) and not (report or draft.view.has_unshipped_goods())
+        has_work = bool(report) or draft.view.has_unshipped_goods()
+        has_shipped_all = bool(draft.view.process.shop.reports) and not has_work
         draft.remember(is_finished=draft.before.is_finished or (has_shipped_all and order.status == "completed"))
         if is_first_read or draft.read != draft.before:
             draft.record(structs.replace(draft.read, modified_at=order.updated_at, at=draft.context.now))
+
         missing = _missing(draft, order)
-        is_done_here = order.status == "open" and not (
-            report or draft.view.has_unshipped_goods() or open_conflicts(draft.view)
-        )
+        is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
         if is_done_here and missing and not money_owed(draft.view):  # the refund of money owed may remove the units
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
             draft.conflict(
                 f"nothing is left to ship, but the shop still expects {goods}; remove them or end the order there",
                 once=True,
             )
-        complete = is_done_here and has_shipped_all and not (missing or draft.read.is_finished)
-        return SyncResult(draft.view, draft.changes, report, complete, missing & Counter(order.reserved))
+        complete = is_done_here and has_shipped_all and not missing and not draft.read.is_finished
+        return SyncResult(draft.view, draft.changes, report, complete, uncounted=missing & Counter(order.reserved))
 
     def _confirm_write(self, draft: Draft) -> None:
         incident = self.incident
@@ -136,10 +142,12 @@ class SyncShopOrder(OrderCommand):
             draft.conflict(incident)
 
     def _follow(self, draft: Draft, order: OrderSnapshot, original: Person | None, *, is_first_read: bool) -> None:
+        """Apply the lines, address, shipments and refunds. `reason` says why the order must wait, if it must."""
         reason = ""
         _check_reopened(draft, order)
         if order.status in shipments.ACTIVE:
-            if not lines.follow_lines(draft, order, self.options):
+            is_applied = lines.follow_lines(draft, order, self.options)
+            if not is_applied:
                 reason = _BUSY
             elif original:
                 details.check_details(draft, order, original, self.options)
@@ -156,6 +164,12 @@ class SyncShopOrder(OrderCommand):
         draft.remember(status=order.status, reason=reason)
 
 
+def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Person | None) -> bool:
+    if original is None or set(order.lines) != set(draft.before.lines):
+        return False
+    return details.address_hash(draft, order, original) == draft.before.address
+
+
 def _gone(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
     if can_still_ship(draft.view) or (shipments.has_unreported(draft) and draft.before.status not in ENDED):
@@ -169,12 +183,14 @@ def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
         draft.conflict(
             f"the order is no longer {before.status} in the shop, but it stays cancelled here; to ship it, create a new order in the shop"
         )
-    elif before.is_finished and order.status == "open" != before.status:
+    elif before.is_finished and order.status == "open" and before.status != "open":
         draft.conflict("the order was reopened in the shop after everything had shipped")
 
 
 def _end(draft: Draft, order: OrderSnapshot) -> None:
-    if can_still_ship(draft.view) and (refusal := lines.cancel(draft)):
+    """Cancel what has not shipped, because the order has ended in the shop."""
+    refusal = lines.cancel(draft) if can_still_ship(draft.view) else None
+    if refusal:
         draft.conflict(f"the order was {order.status} in the shop, but {refusal.reason}")
     elif order.status == "cancelled" and draft.shipped() and not shipments.has_unreported(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
@@ -190,7 +206,8 @@ def _follow_status(draft: Draft, reason: str) -> None:
 
 def _missing(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     """Return, by SKU, the units that the shop expects and that have neither shipped nor will."""
-    kept, units = draft.kept(), Counter[str]()
+    kept = draft.kept()
+    units = Counter[str]()
     for line in order.lines:
         units[line.sku] += max(0, line.quantity - line.refunded - kept[line.id])
     return +units

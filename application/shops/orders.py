@@ -70,7 +70,8 @@ class ShopOrders:
     ) -> Iterator[Outcome]:
         """Yield an outcome for each row. New orders share one commit and come last."""
         unlinked = [orders[row.shop_order_id] for row in rows if not row.order_id and row.shop_order_id in orders]
-        stored, new = self._find_stored(unlinked), []
+        stored = self._find_stored(unlinked)
+        new = []
         for row in rows:
             order = orders.get(row.shop_order_id)
             if row.order_id:
@@ -81,10 +82,12 @@ class ShopOrders:
                 )
             elif view := stored.get(order.id):
                 yield self._link(row, order, view)
-            elif isinstance(result := self._prepare(row, order, cursor), Outcome):
-                yield result
             else:
-                new.append((row, order, result))
+                prepared = self._prepare(row, order, cursor)
+                if isinstance(prepared, Outcome):
+                    yield prepared
+                else:
+                    new.append((row, order, prepared))
         yield from self._import(new)
 
     def comment(self, order_id: str, text: str) -> None:
@@ -108,10 +111,11 @@ class ShopOrders:
 
     def from_files(self, order_ids: Sequence[str]) -> Iterator[str]:
         """Yield the shop's ID of each of these orders that was imported from this platform without a connection."""
-        for view in (view for page in batches(order_ids, PAGE) for view in read_views(self._handler.store, page)):
-            placed = require_placed(view)
-            if placed.shop.lower() == self._settings.platform and not view.process.shop.last_read:
-                yield placed.shop_order_id
+        for page in batches(order_ids, PAGE):
+            for view in read_views(self._handler.store, page):
+                placed = require_placed(view)
+                if placed.shop.lower() == self._settings.platform and not view.process.shop.last_read:
+                    yield placed.shop_order_id
 
     @property
     def _actor(self) -> str:
@@ -135,7 +139,8 @@ class ShopOrders:
     def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderView]:
         """Return, by the shop's ID, the stored order that each one was imported as or whose ID it would take."""
         numbers = {order.id: self._label(order).removeprefix(self._settings.id_prefix) for order in orders}
-        imported, ids = ImportedOrders(self._handler.store, numbers.values(), self._options.zone), {}
+        imported = ImportedOrders(self._handler.store, numbers.values(), self._options.zone)
+        ids = {}
         for order in orders:
             at = order.created_at.astimezone(UTC).replace(microsecond=0)
             reference = ShopReference(
@@ -146,7 +151,9 @@ class ShopOrders:
         return {shop_id: views[order_id] for shop_id, order_id in ids.items() if views[order_id].order.placed}
 
     def _link(self, row: ShopOrderRow, order: OrderSnapshot, view: OrderView) -> Outcome:
-        placed, read = require_placed(view), view.process.shop.last_read
+        """Connect a shop's order to the stored order that has its ID, unless that one came from elsewhere."""
+        placed = require_placed(view)
+        read = view.process.shop.last_read
         if read and read.shop in self._other_shops and not is_from_other_shop(order.id, placed):
             problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
             return self._left(row, order, problem=problem, why=f"imported through the shop {read.shop}")
@@ -168,7 +175,8 @@ class ShopOrders:
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
         is_missed = order.status == "completed" and was_open
         has_goods = any(line.quantity > line.refunded for line in order.lines)
-        if not (has_goods or order.status in ENDED or (not order.lines and unreadable_amounts(order))):
+        is_unreadable = not order.lines and order.status not in ENDED and unreadable_amounts(order)
+        if not has_goods and not is_unreadable and order.status not in ENDED:
             return self._left(row, order, why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
@@ -183,6 +191,7 @@ class ShopOrders:
             return self._refused(row, order, refusal)
 
     def _import(self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]]) -> Iterator[Outcome]:
+        """Accept the orders in one commit. If another source has just stored one, link it instead."""
         if self._intake is None:
             for row, order, submission in new:
                 yield replace(self._left(row, order), action="import", detail=_describe(order, submission))
@@ -203,7 +212,8 @@ class ShopOrders:
 
     def _follow_up(self, view: OrderView) -> Changes:
         """Link a new order to the shop before any worker sees it. Its key may not be stored yet, so none is used."""
-        command, now = self._importing.get(view.order_id), require_placed(view).placed_at
+        command = self._importing.get(view.order_id)
+        now = require_placed(view).placed_at
         context = CommandContext(
             now=now, policy=self._handler.policy, actor=self._actor, key_store=None, dry_run=False, warehouses=()
         )
@@ -214,25 +224,30 @@ class ShopOrders:
         return self._left(row, order, problem=problem, why=order.status)
 
     def _left(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
-        """Describe an order that Orderwright does not ship."""
-        label, problem = self._label(order), "" if order.status in _FINAL else problem
+        """Describe an order that Orderwright does not ship. Once it is final in the shop, it is no problem."""
+        label = self._label(order)
         row = self._with_units(row, order, order.reserved)
-        row = replace(row, problem=problem and f"Order {label} of the shop {self._name} {problem}")
-        delay = self._recheck(order) if problem or order.status == "blocked" else DAILY if row.uncounted else None
-        return Outcome(
-            row=row, delay=delay, label=label, action="problem" if problem else "skip", detail=problem or why
-        )
+        if problem and order.status not in _FINAL:
+            row = replace(row, problem=f"Order {label} of the shop {self._name} {problem}")
+            return Outcome(row=row, delay=self._recheck(order), label=label, action="problem", detail=problem)
+        delay = DAILY if row.uncounted else None
+        if order.status == "blocked":
+            delay = self._recheck(order)
+        return Outcome(row=replace(row, problem=""), delay=delay, label=label, action="skip", detail=why)
 
     def _synced(self, row: ShopOrderRow, order: OrderSnapshot | None, result: SyncResult) -> Outcome:
+        """Describe an imported order. Its pending write is over once the shop shows the parcel or the time is up."""
         is_open = result.view.has_unshipped_goods() or (order is not None and order.status not in _FINAL)
         is_found = any(report.parcel == row.writing for report in result.view.process.shop.reports)
         if is_found or not row.writing_until or row.writing_until <= self._handler.now():
             row = replace(row, writing=0, writing_until=None)
-        is_waiting = order is not None and (order.status == "blocked" or bool(row.writing))
+        delay = DAILY if is_open else None
+        if order and (order.status == "blocked" or row.writing):
+            delay = self._recheck(order)
         return Outcome(
             row=replace(self._with_units(row, order, result.uncounted), problem=""),
             order=order,
-            delay=self._recheck(order) if order and is_waiting else DAILY if is_open else None,
+            delay=delay,
             label=decode_id(row.order_id),
             report=result.report,
             complete=result.complete,
@@ -257,7 +272,8 @@ def _describe(order: OrderSnapshot, submission: OrderSubmission) -> str:
 
 
 def _summaries(changes: Changes) -> Iterator[str]:
-    for event in (event for _, events in changes for event in events):
-        is_routine = isinstance(event, ShopOrderRead) and not event.reason
-        if isinstance(event, TimelineEvent) and not (is_routine or isinstance(event, HoldPlaced)):
-            yield event.summary()
+    for _, events in changes:
+        for event in events:
+            is_routine = isinstance(event, ShopOrderRead) and not event.reason
+            if isinstance(event, TimelineEvent) and not is_routine and not isinstance(event, HoldPlaced):
+                yield event.summary()

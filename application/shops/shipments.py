@@ -35,9 +35,10 @@ def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool)
     for shipment in _new_shipments(draft, order):
         covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
         is_ours = {order.status, draft.before.status} <= ACTIVE  # otherwise another location may have shipped it
-        _follow_shipment(draft, replace(shipment, units=_rest(draft)) if covers_rest else shipment, is_ours=is_ours)
-    is_completed = order.status == "completed" != draft.before.status
-    if is_completed and draft.unshipped() and conflicts == draft.view.process.shop.conflicts:
+        _follow_shipment(draft, replace(shipment, units=draft.to_ship()) if covers_rest else shipment, is_ours=is_ours)
+    is_newly_completed = order.status == "completed" and draft.before.status != "completed"
+    has_new_conflict = conflicts != draft.view.process.shop.conflicts
+    if is_newly_completed and draft.unshipped() and not has_new_conflict:
         _follow_completion(draft)
     if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
         for number in _unreported(draft):
@@ -60,7 +61,8 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
         units = draft.totals(parcel.units)
         if not units or units - remaining:
             draft.conflict(_mismatch(number), once=True)
-        if units := units & remaining:
+        units &= remaining
+        if units:
             shown = parcel.as_shipped()
             tracking = _tracking(parcel)
             carrier = shown.carrier if tracking and shown.carrier != "manual" else ""
@@ -102,10 +104,6 @@ def _tracking(parcel: Fulfillment) -> str:
     return (shown.tracking or "") if shown.is_numbered and not parcel.is_pickup() else ""
 
 
-def _rest(draft: Draft) -> Counter[str]:
-    return Counter({line_id: lines.total() for line_id, lines in draft.unshipped().items()})
-
-
 def _mismatch(number: int) -> str:
     return (
         f"parcel {number} has shipped, but its contents differ from what the shop has left to ship or recorded for it"
@@ -116,8 +114,10 @@ def _match(draft: Draft, order: OrderSnapshot) -> None:
     """Pair parcels with unmatched shipments, exact pairs first. Parcels in one box share their tracking number."""
     for is_exact in (True, False):
         for number, parcel in _unreported(draft).items():
-            used, units = {report.shipment for report in draft.view.process.shop.reports}, draft.totals(parcel.units)
-            for shipment in (shipment for shipment in order.shipments if shipment.id not in used):
+            used = {report.shipment for report in draft.view.process.shop.reports}
+            unmatched = [shipment for shipment in order.shipments if shipment.id not in used]
+            units = draft.totals(parcel.units)
+            for shipment in unmatched:
                 has_same_units = not shipment.units or Counter(shipment.units) == units
                 if _is_same(shipment, number, _tracking(parcel), units) and (has_same_units or not is_exact):
                     mark_reported(draft, number, shipment.id)
@@ -127,6 +127,7 @@ def _match(draft: Draft, order: OrderSnapshot) -> None:
 
 
 def _is_same(shipment: Shipment, number: int, tracking: str, units: Counter[str]) -> bool:
+    """Identify a parcel by its tracking number, or without one by its number or by containing the shipped units."""
     if shipment.parcel and shipment.parcel == number and not shipment.tracking:
         return True
     if shipment.tracking:
@@ -140,7 +141,12 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
     known = {report.shipment for report in reports}.union(draft.before.shipments)
     left = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
     unmatched = left - {report.tracking for report in reports if report.shipment}
-    return [s for s in order.shipments if s.id not in known and s.tracking not in (unmatched if s.units else left)]
+    new = []
+    for shipment in order.shipments:
+        repeats_tracking = shipment.tracking in (unmatched if shipment.units else left)
+        if shipment.id not in known and not repeats_tracking:
+            new.append(shipment)
+    return new
 
 
 def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None:
@@ -149,33 +155,39 @@ def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None
     exact = [(number, lines) for number, lines in fitting if lines is None]
     if len(exact) == 1 or len(fitting) == 1:
         number, lines = (exact or fitting)[0]
-        if not draft.run(ShipParcel, parcel=number, tracking=shipment.tracking, carrier=shipment.carrier, lines=lines):
+        refusal = draft.run(
+            ShipParcel, parcel=number, tracking=shipment.tracking, carrier=shipment.carrier, lines=lines
+        )
+        if not refusal:
             mark_reported(draft, number, shipment.id)
             return
     skus = {line.id: line.sku for line in (*draft.before.lines, *draft.read.lines)}
-    goods = ", ".join(
-        f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in list(shipment.units.items())[:10]
-    )
-    details = "; ".join(filter(None, (goods, shipment.tracking and f"tracking number {shipment.tracking}")))
+    goods = [f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in shipment.units.items()]
+    tracking = f"tracking number {shipment.tracking}" if shipment.tracking else ""
+    details = "; ".join(filter(None, [", ".join(goods[:10]), tracking]))
     draft.conflict(f"the shop has a shipment that matches no parcel ({details or 'no details'})", is_shipped=True)
 
 
 def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Mapping[int, int] | None]]:
     """Yield each staff parcel that contains the shipment, with the shipped lines if they are not all of it."""
     for number, parcel in staff_parcels(draft.view).items():
-        lines, units = draft.by_shop_line(parcel.units), draft.totals(parcel.units)
+        lines = draft.by_shop_line(parcel.units)
+        units = draft.totals(parcel.units)
+        is_part = shipment.units and not Counter(shipment.units) - units
         if Counter(shipment.units) == units or (not shipment.units and shipment.tracking == parcel.tracking):
             yield number, None
-        elif shipment.units and not Counter(shipment.units) - units and all(len(lines[i]) == 1 for i in shipment.units):
+        elif is_part and all(len(lines[line_id]) == 1 for line_id in shipment.units):
             yield number, {min(lines[line_id]): count for line_id, count in shipment.units.items()}
 
 
 def _follow_completion(draft: Draft) -> None:
     """Ship the order's only parcel if staff have it. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
-        is_only_parcel = parcel.picking and draft.totals(parcel.units) == _rest(draft) and not has_unreported(draft)
-        if is_only_parcel and not draft.view.order.holds and not draft.run(ShipParcel, parcel=number):
-            return
+        is_only_parcel = parcel.picking and draft.totals(parcel.units) == draft.to_ship() and not has_unreported(draft)
+        if is_only_parcel and not draft.view.order.holds:
+            refusal = draft.run(ShipParcel, parcel=number)
+            if not refusal:
+                return
     if can_still_ship(draft.view):
         draft.conflict("the order was completed in the shop, but Orderwright still has goods to ship", is_shipped=True)
 
@@ -183,7 +195,8 @@ def _follow_completion(draft: Draft) -> None:
 def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
     """Report what has changed on either side since a parcel was reported. A parcel is never reported again."""
     shipments = {shipment.id: shipment for shipment in order.shipments}
-    for report in (report for report in draft.view.process.shop.reports if report.shipment):
+    reports = [report for report in draft.view.process.shop.reports if report.shipment]
+    for report in reports:
         tracking = _tracking(draft.view.fulfillments[report.parcel])
         if report.shipment not in shipments:
             draft.conflict(f"the shipment of parcel {report.parcel} was removed in the shop", once=True)

@@ -34,11 +34,11 @@ class _Demand(NamedTuple):
 class Catalog(NamedTuple):
     """A shop's products: `publishable`, with the recipe of each (of itself, unless it is a bundle), and the others."""
 
-    publishable: Sequence[tuple[Product, Recipe]]
-    without_sku: Sequence[Product]
-    shared_sku: Sequence[Product]
-    unknown: Sequence[Product]
-    not_counted: Sequence[Product]
+    publishable: list[tuple[Product, Recipe]]
+    without_sku: list[Product]
+    shared_sku: list[Product]
+    unknown: list[Product]
+    not_counted: list[Product]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,28 +51,30 @@ class SaleableStock:
     untracked: Collection[str]
 
     def classify(self, products: Iterable[Product]) -> Catalog:
+        """Sort the products by whether their stock can be published. Omit those of warehouses without tracked stock."""
         products = list(products)
         uses = Counter(product.sku for product in products)
-        recipes = self.store.bundles.recipes(on_sale := {encode_id(sku) for sku in uses if sku})
+        on_sale = {encode_id(sku) for sku in uses if sku}
+        recipes = self.store.bundles.recipes(on_sale)
         known = self._known(on_sale.union(part.sku for recipe in recipes.values() for part in recipe))
-        publishable, without_sku, shared, unknown, not_counted = [], [], [], [], []
+        catalog = Catalog(publishable=[], without_sku=[], shared_sku=[], unknown=[], not_counted=[])
         for product in products:
             sku = encode_id(product.sku) if product.sku else ""
             recipe = recipes.get(sku) or (Component(sku=sku, quantity=1),)
             skus = {part.sku for part in recipe}
             if not sku:
-                without_sku.append(product)
+                catalog.without_sku.append(product)
             elif any(part in self.untracked for part in skus):
                 continue
             elif not skus <= known:
-                unknown.append(product)
+                catalog.unknown.append(product)
             elif uses[product.sku] > 1:
-                shared.append(product)
+                catalog.shared_sku.append(product)
             elif product.quantity is None:
-                not_counted.append(product)
+                catalog.not_counted.append(product)
             else:
-                publishable.append((product, recipe))
-        return Catalog(publishable, without_sku, shared, unknown, not_counted)
+                catalog.publishable.append((product, recipe))
+        return catalog
 
     def quantities(
         self, products: Sequence[tuple[Product, Recipe]], uncounted: Counter[str], safety_stock: int
@@ -91,19 +93,20 @@ class SaleableStock:
                 for sku, levels in stocks.items()
             }
             for product, recipe in page:
-                in_one_warehouse = sum(
-                    complete_bundles(recipe, {decode_id(p.sku): stocks[p.sku][name].unallocated() for p in recipe})
-                    for name in self.warehouses
-                )
+                in_one_warehouse = 0
+                for name in self.warehouses:
+                    unallocated = {decode_id(part.sku): stocks[part.sku][name].unallocated() for part in recipe}
+                    in_one_warehouse += complete_bundles(recipe, unallocated)
                 yield product, min(in_one_warehouse, complete_bundles(recipe, free))
 
     def _known(self, skus: Collection[str]) -> set[str]:
         """Return those of the SKUs that a warehouse has ever had."""
         streams = (stock_stream(name, sku) for sku in skus for name in self.warehouses)
-        moved = (
-            self.store.stock.moved_by(page, self.store.now() + timedelta(days=1)) for page in batches(streams, 5000)
-        )
-        return {warehouse_and_sku(stream)[1] for page in moved for stream in page}
+        known = set[str]()
+        for page in batches(streams, 5000):
+            moved = self.store.stock.moved_by(page, self.store.now() + timedelta(days=1))
+            known.update(warehouse_and_sku(stream)[1] for stream in moved)
+        return known
 
     def _demand(self) -> Mapping[str, Mapping[str, _Demand]]:
         """Return, by SKU and order, the units that are backordered or wait for their allocation."""
@@ -111,11 +114,11 @@ class SaleableStock:
         for order_ids in batches(self.unshipped_orders(), PAGE):
             for view in read_views(self.store, order_ids):
                 digital = {line.number for line in require_placed(view).lines if line.digital}
-                for units in (units for units in view.order.to_plan() if units.line not in digital):
+                physical = [units for units in view.order.to_plan() if units.line not in digital]
+                parcels = max(view.fulfillments, default=0)
+                for units in physical:
                     earlier = demand[units.sku].get(view.order_id, _Demand(0, 0)).units
-                    demand[units.sku][view.order_id] = _Demand(
-                        earlier + units.quantity, max(view.fulfillments, default=0)
-                    )
+                    demand[units.sku][view.order_id] = _Demand(earlier + units.quantity, parcels)
         return demand
 
     def _stocks(self, skus: Collection[str]) -> dict[str, dict[str, Stock]]:
@@ -128,18 +131,21 @@ class SaleableStock:
 
 def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Counter[str], Counter[str]]:
     """Return the sum of all shops' `uncounted` units, and of this shop's `included` units."""
-    uncounted, included = Counter[str](), Counter[str]()
+    uncounted = Counter[str]()
+    included = Counter[str]()
     for name, row in rows:
         uncounted.update(row.uncounted)
-        included.update(row.included if name == shop else {})
+        if name == shop:
+            included.update(row.included)
     return uncounted, included
 
 
 def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:
     """Subtract the demand, except for the part that was allocated after the orders were read."""
     missing = Counter({order_id: item.units for order_id, item in demand.items()})
-    for parcel, quantity in (item for stock in levels for item in stock.allocations.items()):
-        order_id, number = split_fulfillment_id(parcel)
-        if order_id in demand and number > demand[order_id].parcels:
-            missing[order_id] -= quantity
+    for stock in levels:
+        for parcel, quantity in stock.allocations.items():
+            order_id, number = split_fulfillment_id(parcel)
+            if order_id in demand and number > demand[order_id].parcels:
+                missing[order_id] -= quantity
     return sum(stock.unallocated() for stock in levels) - (+missing).total()

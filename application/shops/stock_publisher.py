@@ -43,9 +43,12 @@ class StockPublisher:
 
     def publish(self, products: Products, lease: Lease) -> Iterator[Entry]:
         """Write the quantities that differ. While an order is unread or a report is in doubt, only lower them."""
-        errors = [f"cannot read the shop's stock: {products}"] if isinstance(products, Exception) else []
-        if not isinstance(products, Exception):
-            may_raise, changes = not self.store.has_unread(self.name), []
+        errors = []
+        if isinstance(products, Exception):
+            errors.append(f"cannot read the shop's stock: {products}")
+        else:
+            may_raise = not self.store.has_unread(self.name)
+            changes = []
             for product, quantity in self._changes(products, self.store.units()):
                 if may_raise or quantity < (product.quantity or 0):
                     changes.append((product, quantity))
@@ -61,7 +64,8 @@ class StockPublisher:
         uncounted, included = shop_units(rows, self.name)
         publishable = self.saleable.classify(products).publishable
         for product, on_sale in self.saleable.quantities(publishable, uncounted, self.settings.safety_stock):
-            if (quantity := on_sale + included[product.sku]) != product.quantity:
+            quantity = on_sale + included[product.sku]
+            if quantity != product.quantity:
                 yield product, quantity
 
     def _write(self, changes: Sequence[tuple[Product, int]], errors: list[str], lease: Lease) -> Iterator[Entry]:

@@ -9,11 +9,12 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
+from orderwright.application.leases.manager import boot_clock
 from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.leases import EtcdLeases, boot_clock
+from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
 from orderwright.infrastructure.postgres.leases import PostgresLeases
