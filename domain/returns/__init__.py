@@ -1,7 +1,15 @@
-"""The returns aggregate (all returns of one order): its commands, events, state and decision function."""
+"""The returns aggregate (all returns of one order): read its events, its state, then its commands."""
 
-from orderwright.domain.returns.commands import Open, Receive, RequestLabel, ReturnCommand, Review, Settle
-from orderwright.domain.returns.decider import DECIDER, decide
+from orderwright.domain.returns.commands import (
+    DECIDER,
+    Open,
+    Receive,
+    RequestLabel,
+    ReturnCommand,
+    Review,
+    Settle,
+    decide,
+)
 from orderwright.domain.returns.events import (
     ClaimOpened,
     EarlierRefunds,

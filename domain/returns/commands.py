@@ -1,39 +1,116 @@
-"""Commands of the aggregate that handles customer returns.
+"""The commands of a return, each with its rule: request, approval, receipt of the goods, and refund or exchange.
 
-Each command includes the data that it needs from other aggregates, such as the shipped quantities.
+Each command includes the data that it needs from other aggregates, such as the shipped quantities. The rules that also
+need the order's parcels and payment are in `domain.process.returns`.
 """
 
 from collections import Counter
+from collections.abc import Sequence
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
-from orderwright.domain.returns.events import (
-    ClaimOpened,
-    ReturnApproved,
-    ReturnCancelled,
-    ReturnRejected,
-    ReturnRequested,
-    ReturnSettled,
-)
-from orderwright.domain.values import Units
+from orderwright.domain.returns import events
+from orderwright.domain.returns.label import ReturnLabelRequested
+from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
+from orderwright.domain.values import Units, by_line
+
+Events = Sequence[events.ReturnEvent]
+
+MAX_RETURNS = 1_000
+"""The limit per order. Workers load an order's whole history, so rejected requests must not grow it without bound."""
+
+_NEXT_ACTION = {
+    ReturnStatus.REQUESTED: "approve or reject it first",
+    ReturnStatus.APPROVED: "receive its goods or cancel it",
+    ReturnStatus.RECEIVED: "settle it instead",
+}
 
 
-class Open(Struct, frozen=True, kw_only=True):
+class ReturnCommand(Struct, frozen=True, kw_only=True):
+    """A request to change one of an order's returns."""
+
+    def decide(self, returns: Returns) -> Events:
+        """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
+        raise NotImplementedError
+
+
+def decide(command: ReturnCommand, returns: Returns) -> Events:
+    """Apply the command's rule."""
+    return command.decide(returns)
+
+
+DECIDER: Decider[ReturnCommand, Returns, events.ReturnEvent] = Decider(Returns(), decide, evolve)
+
+
+class Open(ReturnCommand, frozen=True, kw_only=True):
     """Open a return or a claim. `available` holds the quantities that it may include, by line number."""
 
-    opened: ReturnRequested | ClaimOpened
+    opened: events.ReturnRequested | events.ClaimOpened
     available: Counter[int]
 
+    def decide(self, returns: Returns) -> Events:
+        if self.opened.number > MAX_RETURNS:
+            raise CommandRefused(
+                f"an order can have at most {MAX_RETURNS:,} returns; you can still refund the customer without "
+                "creating a return"
+            )
+        ineligible = "digital, not shipped, in an undelivered parcel or already part of a return"
+        if not self.opened.units:
+            raise CommandRefused(f"no unit can be returned: every unit in the order is {ineligible}")
+        for units in self.opened.units:
+            available = self.available[units.line]
+            if units.quantity <= available:
+                continue
+            taken = sum(item.reserved()[units.line] for item in returns.billed().values())
+            if units.quantity <= available + taken:
+                cause = f"{taken} unit(s) are already returned, refunded or replaced, or are in an open return"
+            else:
+                cause = f"A unit cannot be returned if it is {ineligible}"
+            raise CommandRefused(
+                f"order line {units.line} has {available} eligible unit(s), not {units.quantity}. {cause}",
+                field="lines",
+            )
+        return [self.opened]
 
-class Review(Struct, frozen=True, kw_only=True):
+
+class Review(ReturnCommand, frozen=True, kw_only=True):
     """Approve, reject or cancel a return."""
 
-    decision: ReturnApproved | ReturnRejected | ReturnCancelled
+    decision: events.ReturnApproved | events.ReturnRejected | events.ReturnCancelled
+
+    def decide(self, returns: Returns) -> Events:
+        item = returns.require(self.decision.number)
+        target = status_after(self.decision)
+        if item.status is target:
+            return []
+        cancels_approved = item.status is ReturnStatus.APPROVED and target is ReturnStatus.CANCELLED
+        if item.status is ReturnStatus.REQUESTED or cancels_approved:
+            return [self.decision]
+        raise _wrong_status(item, f"be {target}")
 
 
-class Receive(Struct, frozen=True, kw_only=True):
+class RequestLabel(ReturnCommand, frozen=True, kw_only=True):
+    """Order a return label, or order it again after the carrier rejected it."""
+
+    number: int
+    by: str
+    at: datetime
+
+    def decide(self, returns: Returns) -> Events:
+        item = returns.require(self.number)
+        if not item.outstanding():
+            raise _wrong_status(item, "get a label")
+        if item.label.requested and not item.label.error:
+            return []
+        return [ReturnLabelRequested(**asdict(self))]
+
+
+class Receive(ReturnCommand, frozen=True, kw_only=True):
     """Record units that arrived. The caller adds the restocked units to the stock in the same append."""
 
     number: int
@@ -44,19 +121,44 @@ class Receive(Struct, frozen=True, kw_only=True):
     note: Note
     at: datetime
 
+    def decide(self, returns: Returns) -> Events:
+        item = returns.require(self.number)
+        arrived = by_line(self.restocked + self.written_off)
+        if not arrived and item.received() == by_line(item.opened.units):
+            return []
+        outstanding = item.outstanding()
+        is_approved = item.status in {ReturnStatus.APPROVED, ReturnStatus.RECEIVED}
+        claim_expects_goods = item.claim and outstanding  # a lost parcel can come back after its claim was settled
+        if not (is_approved or claim_expects_goods):
+            raise _wrong_status(item, "receive goods")
+        for line, quantity in sorted(arrived.items()):
+            if quantity > outstanding[line]:
+                raise CommandRefused(
+                    f"cannot receive {quantity} unit(s): return {self.number} expects only {outstanding[line]} more "
+                    f"unit(s) of line {line}; create another return for the extra units",
+                    field="lines",
+                )
+        return [events.ReturnReceived(**asdict(self), after_settlement=item.settlement is not None)]
 
-class Settle(Struct, frozen=True, kw_only=True):
+
+class Settle(ReturnCommand, frozen=True, kw_only=True):
     """End a return. The caller approves the refund or creates the replacement order in the same transaction."""
 
-    settled: ReturnSettled
+    settled: events.ReturnSettled
+
+    def decide(self, returns: Returns) -> Events:
+        item = returns.require(self.settled.number)
+        if earlier := item.settlement:
+            if earlier.resolution == self.settled.resolution and earlier.fee == self.settled.fee:
+                return []
+            raise CommandRefused(f"a return can be settled only once ({earlier.summary()})")
+        if item.is_unbilled() and self.settled.resolution is not events.Resolution.NONE:
+            raise CommandRefused("the customer has not paid for these goods, so settle the return without a refund")
+        if not item.to_settle():
+            raise _wrong_status(item, "be settled")
+        return [self.settled]
 
 
-class RequestLabel(Struct, frozen=True, kw_only=True):
-    """Order a return label, or order it again after the carrier rejected it."""
-
-    number: int
-    by: str
-    at: datetime
-
-
-ReturnCommand = Open | RequestLabel | Review | Receive | Settle
+def _wrong_status(item: Return, action: str) -> CommandRefused:
+    advice = _NEXT_ACTION.get(item.status, "create another return if needed")
+    return CommandRefused(f"return {item.opened.number} is {item.status}, so it cannot {action}; {advice}")

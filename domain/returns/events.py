@@ -70,8 +70,10 @@ class ReturnRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
     unbilled: bool = False
 
     def summary(self) -> str:
-        late = ", after the return window" if self.late else ", not paid for" if self.unbilled else ""
-        return f"return {self.number} requested: {format_units(self.units)}, reason {self.reason}{late}"
+        text = f"return {self.number} requested: {format_units(self.units)}, reason {self.reason}"
+        if self.late:
+            return f"{text}, after the return window"
+        return f"{text}, not paid for" if self.unbilled else text
 
 
 class ClaimOpened(TimelineEvent, frozen=True, kw_only=True):

@@ -8,18 +8,7 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.returns.events import (
-    ClaimOpened,
-    ReplacementLinked,
-    ReturnApproved,
-    ReturnCancelled,
-    ReturnCredited,
-    ReturnEvent,
-    ReturnReceived,
-    ReturnRejected,
-    ReturnRequested,
-    ReturnSettled,
-)
+from orderwright.domain.returns import events
 from orderwright.domain.returns.label import ReturnLabel, evolve_label
 from orderwright.domain.values import Units, by_line
 
@@ -38,27 +27,28 @@ class ReturnStatus(StrEnum):
 class Return(Struct, frozen=True, kw_only=True):
     """A customer return, or a claim for a parcel that was lost, damaged or returned to the sender."""
 
-    opened: ReturnRequested | ClaimOpened
+    opened: events.ReturnRequested | events.ClaimOpened
     status: ReturnStatus
     restocked: tuple[Units, ...] = ()
     written_off: tuple[Units, ...] = ()
-    settlement: ReturnSettled | None = None
+    settlement: events.ReturnSettled | None = None
     label: ReturnLabel = ReturnLabel()
 
     @property
-    def claim(self) -> ClaimOpened | None:
+    def claim(self) -> events.ClaimOpened | None:
         """The opening event if this is a claim, otherwise None."""
-        return self.opened if isinstance(self.opened, ClaimOpened) else None
+        return self.opened if isinstance(self.opened, events.ClaimOpened) else None
 
     @property
     def reason(self) -> str:
         """A `ReturnReason`, a `ParcelProblem`, or `replacement_cancelled`."""
-        opened = self.opened
-        return str(opened.reason if isinstance(opened, ReturnRequested) else opened.problem or "replacement_cancelled")
+        if isinstance(self.opened, events.ReturnRequested):
+            return str(self.opened.reason)
+        return str(self.opened.problem or "replacement_cancelled")
 
     def is_unbilled(self) -> bool:
         """Return whether the goods shipped by mistake, so that the customer has not paid for them."""
-        return isinstance(self.opened, ReturnRequested) and self.opened.unbilled
+        return isinstance(self.opened, events.ReturnRequested) and self.opened.unbilled
 
     def is_open(self) -> bool:
         """Return whether the return still needs a decision, goods or a settlement."""
@@ -84,10 +74,13 @@ class Return(Struct, frozen=True, kw_only=True):
         if label.open:
             return label.calls
         if label.purchased:
-            due = self.status is ReturnStatus.CANCELLED and not label.refunded
+            is_due = self.status is ReturnStatus.CANCELLED and not label.refunded
         else:
-            due = label.requested and self.status is not ReturnStatus.REQUESTED and bool(self.outstanding())
-        return label.calls + 1 if due and not label.error else 0
+            is_reviewed = self.status is not ReturnStatus.REQUESTED
+            is_due = label.requested and is_reviewed and bool(self.outstanding())
+        if label.error or not is_due:
+            return 0
+        return label.calls + 1
 
     def to_settle(self) -> Counter[int]:
         """Return the quantities that a settlement covers: all units of a claim, otherwise those that arrived."""
@@ -101,8 +94,8 @@ class Returns(Struct, frozen=True, kw_only=True):
     """
 
     by_number: Mapping[int, Return] = field(default_factory=dict)
-    credits: tuple[ReturnCredited, ...] = ()
-    link: ReplacementLinked | None = None
+    credits: tuple[events.ReturnCredited, ...] = ()
+    link: events.ReplacementLinked | None = None
 
     def require(self, number: int) -> Return:
         """Look up a return. Raises `CommandRefused` if it does not exist."""
@@ -117,7 +110,7 @@ class Returns(Struct, frozen=True, kw_only=True):
         """Return the returns and claims for goods that the order had shipped as planned."""
         return {number: item for number, item in self.by_number.items() if not item.is_unbilled()}
 
-    def settlements(self) -> list[ReturnSettled]:
+    def settlements(self) -> list[events.ReturnSettled]:
         return [item.settlement for item in self.by_number.values() if item.settlement]
 
     def replacement_ids(self) -> list[str]:
@@ -130,42 +123,51 @@ class Returns(Struct, frozen=True, kw_only=True):
 
     def replaced(self, order_id: str) -> Counter[int]:
         """Return the quantities of this order that were replaced, unless their replacement was refunded later."""
-        replaced = by_line(units for settled in self.settlements() if settled.replacement_id for units in settled.units)
-        return replaced - by_line(units for c in self.credits if c.order_id != order_id for units in c.units)
+        replaced: list[Units] = []
+        for settled in self.settlements():
+            if settled.replacement_id:
+                replaced += settled.units
+        refunded_later: list[Units] = []
+        for credit in self.credits:
+            if credit.order_id != order_id:  # the return belongs to a replacement order
+                refunded_later += credit.units
+        return by_line(replaced) - by_line(refunded_later)
 
 
 _STATUS_AFTER: Mapping[type, ReturnStatus] = {
-    ReturnRequested: ReturnStatus.REQUESTED,
-    ReturnApproved: ReturnStatus.APPROVED,
-    ReturnRejected: ReturnStatus.REJECTED,
-    ReturnCancelled: ReturnStatus.CANCELLED,
-    ReturnReceived: ReturnStatus.RECEIVED,
-    ReturnSettled: ReturnStatus.SETTLED,
+    events.ReturnRequested: ReturnStatus.REQUESTED,
+    events.ReturnApproved: ReturnStatus.APPROVED,
+    events.ReturnRejected: ReturnStatus.REJECTED,
+    events.ReturnCancelled: ReturnStatus.CANCELLED,
+    events.ReturnReceived: ReturnStatus.RECEIVED,
+    events.ReturnSettled: ReturnStatus.SETTLED,
 }
 
 
 def status_after(event: object) -> ReturnStatus | None:
     """Return the status that an event gives its return, or None if it leaves the status unchanged."""
-    return None if isinstance(event, ReturnReceived) and event.after_settlement else _STATUS_AFTER.get(type(event))
+    if isinstance(event, events.ReturnReceived) and event.after_settlement:
+        return None
+    return _STATUS_AFTER.get(type(event))
 
 
-def evolve(returns: Returns, event: ReturnEvent) -> Returns:
+def evolve(returns: Returns, event: events.ReturnEvent) -> Returns:
     """Return the state after applying `event`."""
     match event:
-        case ReplacementLinked():
+        case events.ReplacementLinked():
             return replace(returns, link=event)
-        case ReturnCredited():
+        case events.ReturnCredited():
             return replace(returns, credits=(*returns.credits, event))
-        case ReturnRequested() | ClaimOpened():
+        case events.ReturnRequested() | events.ClaimOpened():
             item = Return(opened=event, status=ReturnStatus.REQUESTED)
-        case ReturnApproved() | ReturnRejected() | ReturnCancelled():
+        case events.ReturnApproved() | events.ReturnRejected() | events.ReturnCancelled():
             item = returns.by_number[event.number]
-        case ReturnReceived(restocked=restocked, written_off=written_off):
+        case events.ReturnReceived(restocked=restocked, written_off=written_off):
             item = returns.by_number[event.number]
             item = replace(item, restocked=item.restocked + restocked, written_off=item.written_off + written_off)
-        case ReturnSettled():
+        case events.ReturnSettled():
             item = replace(returns.by_number[event.number], settlement=event)
-        case _:
+        case _:  # an event of the return's label
             item = returns.by_number[event.number]
             item = replace(item, label=evolve_label(item.label, event))
     item = replace(item, status=status_after(event) or item.status)
