@@ -81,7 +81,8 @@ class CustomStepSignaled(TimelineEvent, frozen=True, kw_only=True, omit_defaults
     awaits_undo: bool = False
 
     def summary(self) -> str:
-        return f"{_subject(self)} {'skipped' if self.outcome == 'skipped' else f'reported as {self.outcome}'}"
+        outcome = "skipped" if self.outcome == "skipped" else f"reported as {self.outcome}"
+        return f"{_subject(self)} {outcome}"
 
 
 class CustomStepTimedOut(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):

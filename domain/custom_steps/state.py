@@ -6,17 +6,7 @@ from typing import Literal, assert_never
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from orderwright.domain.custom_steps.events import (
-    CustomStepEvent,
-    CustomStepReturned,
-    CustomStepSignaled,
-    CustomStepsPlanned,
-    CustomStepStarted,
-    CustomStepTimedOut,
-    CustomStepUndone,
-    CustomStepWithdrawn,
-    RunEvent,
-)
+from orderwright.domain.custom_steps import events
 from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep
 from orderwright.domain.personal import Note
 
@@ -37,7 +27,7 @@ class Run(Struct, frozen=True, kw_only=True):
 
     number: int = 1
     status: Status = "planned"
-    started: CustomStepStarted | None = None
+    started: events.CustomStepStarted | None = None
     calling: bool = False
     signaled_early: bool = False
     repeats: bool = False
@@ -59,47 +49,55 @@ class CustomSteps(Struct, frozen=True, kw_only=True):
         return self.runs.get((name, parcel)) or self.runs.get((name, 0)) or Run()
 
 
-def evolve(steps: CustomSteps, event: CustomStepEvent) -> CustomSteps:
+def evolve(steps: CustomSteps, event: events.CustomStepEvent) -> CustomSteps:
     """Return the state after applying `event`."""
-    if isinstance(event, CustomStepsPlanned):
+    if isinstance(event, events.CustomStepsPlanned):
         return replace(steps, planned=steps.planned + event.steps)
     run = _evolve_run(steps.run(event.name, event.parcel), event)
-    if isinstance(event, CustomStepStarted):
+    if isinstance(event, events.CustomStepStarted):
         run = replace(run, inputs=_earlier_data(steps, event))
     return replace(steps, runs={**steps.runs, (event.name, event.parcel): run})
 
 
-def _earlier_data(steps: CustomSteps, started: CustomStepStarted) -> dict[str, Note]:
+def _earlier_data(steps: CustomSteps, started: events.CustomStepStarted) -> dict[str, Note]:
+    """Return the data of the steps at earlier points, by name."""
     points = {step.name: POINTS.index(step.before) for step in steps.planned}
-    earlier = [step for step in steps.planned if points[step.name] < points.get(started.name, 0)]
-    # A step before `dispatch` has data for each parcel, so a step of the whole order does not get it.
-    names = [step.name for step in earlier if step.before != "dispatch"]
-    return {name: data for name in names if (data := steps.run(name, 0).data)}
+    own_point = points.get(started.name, 0)
+    data_by_name = {}
+    for step in steps.planned:
+        # A step before `dispatch` has data for each parcel, so a step of the whole order does not get it.
+        if points[step.name] >= own_point or step.before == "dispatch":
+            continue
+        if data := steps.run(step.name, 0).data:
+            data_by_name[step.name] = data
+    return data_by_name
 
 
-def _evolve_run(run: Run, event: RunEvent) -> Run:
+def _evolve_run(run: Run, event: events.RunEvent) -> Run:  # noqa: PLR0911 - one case per event
     match event:
-        case CustomStepStarted():
-            status: Status = "running" if event.calls else "done" if run.signaled_early else "waiting"
-            return replace(run, status=status, started=event, calling=event.calls)
-        case CustomStepReturned():
-            return _after_undo(run) if run.undo_skipped else _apply_result(replace(run, calling=False), event)
-        case CustomStepSignaled():
+        case events.CustomStepStarted():
+            run = replace(run, started=event, calling=event.calls)
+            if event.calls:
+                return replace(run, status="running")
+            return replace(run, status="done" if run.signaled_early else "waiting")
+        case events.CustomStepReturned():
+            return _after_undo(run) if run.undo_skipped else _apply_result(run, event)
+        case events.CustomStepSignaled():
             return _apply_signal(run, event)
-        case CustomStepTimedOut():
+        case events.CustomStepTimedOut():
             return replace(run, status="skipped" if event.action == "continue" else "timed_out")
-        case CustomStepWithdrawn():
+        case events.CustomStepWithdrawn():
             run = replace(run, status="undoing", calling=False, repeats=event.cause != "cancelled")
             return run if event.needs_undo else _after_undo(run)
-        case CustomStepUndone():
+        case events.CustomStepUndone():
             return _after_undo(run)
         case _:
             assert_never(event)
 
 
-def _apply_result(run: Run, event: CustomStepReturned) -> Run:
+def _apply_result(run: Run, event: events.CustomStepReturned) -> Run:
     """Apply the call's result, unless a signal has already ended the run."""
-    run = replace(run, data=run.data or event.note)
+    run = replace(run, calling=False, data=run.data or event.note)
     if run.status not in {"running", "timed_out"} or event.outcome == "unknown":
         return run
     if event.outcome != "pending":
@@ -109,15 +107,19 @@ def _apply_result(run: Run, event: CustomStepReturned) -> Run:
     return replace(run, status="waiting") if run.status == "running" else run
 
 
-def _apply_signal(run: Run, event: CustomStepSignaled) -> Run:
+def _apply_signal(run: Run, event: events.CustomStepSignaled) -> Run:
     if run.status == "undoing":  # only a skip is recorded
         return replace(run, undo_skipped=True) if event.awaits_undo else _after_undo(run)
     if event.outcome != "done":
-        return replace(run, status=event.outcome, reason="", refusal=event.note if event.outcome == "refused" else "")
+        refusal = event.note if event.outcome == "refused" else ""
+        return replace(run, status=event.outcome, reason="", refusal=refusal)
     if run.started is None:
         return replace(run, status="planned", signaled_early=True, data=event.note)
     return replace(run, status="done", data=event.note or run.data)
 
 
 def _after_undo(run: Run) -> Run:
-    return Run(number=run.number + 1) if run.repeats else replace(run, status="cancelled", undo_skipped=False)
+    """End a withdrawn run, and plan the next one if the step repeats."""
+    if run.repeats:
+        return Run(number=run.number + 1)
+    return replace(run, status="cancelled", undo_skipped=False)
