@@ -11,7 +11,8 @@ def format_money(amount: Money) -> str:
     digits = EXPONENTS.get(amount.currency, 2)
     whole, fraction = divmod(abs(amount.amount), 10**digits)
     sign = "-" if amount.amount < 0 else ""
-    return f"{amount.currency} {sign}{whole}.{fraction:0{digits}}" if digits else f"{amount.currency} {sign}{whole}"
+    decimals = f".{fraction:0{digits}}" if digits else ""
+    return f"{amount.currency} {sign}{whole}{decimals}"
 
 
 def major_units(minor_units: int, currency: str) -> Decimal:

@@ -276,14 +276,16 @@ class BuyLabel(Struct, frozen=True, kw_only=True):
         if not self.weight_g:
             missing.append("the weight")
         declared = self.items if self.needs_customs() else ()
-        for name, items in (
-            ("HS code", [item for item in declared if not item.hs_code]),
-            ("country of origin", [item for item in declared if not item.origin_country]),
-            ("customs value", [item for item in declared if not item.value.amount]),
-        ):
+        items_without = {
+            "HS code": [item for item in declared if not item.hs_code],
+            "country of origin": [item for item in declared if not item.origin_country],
+            "customs value": [item for item in declared if not item.value.amount],
+        }
+        for name, items in items_without.items():
             if items:
                 lines = ", ".join(f"line {item.line} ({item.sku})" for item in items[:5])
-                missing.append(f"the {name} of {lines}" + (f" and {len(items) - 5} more" if items[5:] else ""))
+                more = f" and {len(items) - 5} more" if len(items) > 5 else ""
+                missing.append(f"the {name} of {lines}{more}")
         return Refused(code=MISSING_DATA + "; ".join(missing)) if missing else None
 
 

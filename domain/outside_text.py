@@ -26,10 +26,12 @@ def is_code(text: str) -> bool:
 
 def quote(text: str) -> str:
     """Mark `text` as written by a service. Put it last in the message, because what follows is encrypted too."""
-    return text and f"{_OPEN}{text}{_CLOSE}"
+    return f"{_OPEN}{text}{_CLOSE}" if text else text
 
 
 def split_quote(message: str) -> tuple[str, str]:
     """Return the message with `PLACEHOLDER` in place of its quoted text, and that text."""
     own, mark, quoted = message.partition(_OPEN)
-    return (own + PLACEHOLDER, quoted.removesuffix(_CLOSE)) if mark else (message, "")
+    if not mark:
+        return message, ""
+    return own + PLACEHOLDER, quoted.removesuffix(_CLOSE)

@@ -87,7 +87,8 @@ def order_id_of(stream: str) -> str | None:
 
 def require_order_id(stream: str) -> str:
     """Return the ID of the order that a stream belongs to. Raises `ValueError` for other streams."""
-    if (order_id := order_id_of(stream)) is None:
+    order_id = order_id_of(stream)
+    if order_id is None:
         raise ValueError(f"{stream} is not a stream of an order")
     return order_id
 

@@ -89,7 +89,7 @@ class Units(Struct, frozen=True, kw_only=True, gc=False):
 
 def by_line(units: Iterable[Units]) -> Counter[int]:
     """Sum quantities by line number."""
-    total = Counter[int]()
+    total: Counter[int] = Counter()
     for item in units:
         total[item.line] += item.quantity
     return total
@@ -99,7 +99,9 @@ def add_units(units: Sequence[Units], added: Sequence[Units]) -> tuple[Units, ..
     """Return the sum, with one entry for each line."""
     if not added:
         return tuple(units)
-    skus, total = {item.line: item.sku for item in (*units, *added)}, by_line((*units, *added))
+    combined = (*units, *added)
+    skus = {item.line: item.sku for item in combined}
+    total = by_line(combined)
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(total.items())])
 
 
@@ -110,9 +112,7 @@ def common_units(units: Sequence[Units], other: Sequence[Units]) -> tuple[Units,
 
 def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:
     """Subtract `removed` from `units`, omitting lines that reach zero."""
-    to_remove: Counter[int] = Counter()
-    for item in removed:
-        to_remove[item.line] += item.quantity
+    to_remove = by_line(removed)
     remaining = []
     for item in units:
         taken = min(item.quantity, to_remove[item.line])
@@ -124,10 +124,13 @@ def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Un
 
 def spread(amount: int, weights: Sequence[int]) -> list[int]:
     """Split the amount by weight using the largest remainder method. No deduction exceeds its weight."""
-    total_weight, sign = sum(weights), -1 if amount < 0 else 1
     if not amount:
         return [0] * len(weights)
-    parts = [divmod(abs(amount) * weight, total_weight) for weight in weights]
-    remainder = abs(amount) - sum([part for part, _ in parts])
-    rounded_up = set(sorted(range(len(parts)), key=lambda index: -parts[index][1])[:remainder])
-    return [sign * (part + (index in rounded_up)) for index, (part, _) in enumerate(parts)]
+    total_weight = sum(weights)
+    parts = [abs(amount) * weight // total_weight for weight in weights]
+    remainders = [abs(amount) * weight % total_weight for weight in weights]
+    largest_first = sorted(range(len(weights)), key=lambda index: -remainders[index])
+    left_over = abs(amount) - sum(parts)
+    for index in largest_first[:left_over]:
+        parts[index] += 1
+    return parts if amount > 0 else [-part for part in parts]

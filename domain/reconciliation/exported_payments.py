@@ -5,7 +5,7 @@ provider's payment ID. The rows also omit the captured amount, so this module ca
 the events is plausible.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -34,17 +34,17 @@ class ExportedPayment:
 
     def describe(self) -> str:
         """Describe the payment as the export reports it."""
-        state = "captured" if self.is_captured else "authorized" if self.is_authorized else "not paid"
-        returned = (
-            f", {format_money(Money(amount=self.returned, currency=self.amount.currency))} returned"
-            if self.returned
-            else ""
-        )
+        if self.is_captured:
+            state = "captured"
+        elif self.is_authorized:
+            state = "authorized"
+        else:
+            state = "not paid"
+        if self.returned:
+            returned = Money(amount=self.returned, currency=self.amount.currency)
+            state += f", {format_money(returned)} returned"
         description = f", {self.description}" if self.description else ""
-        return (
-            f"{format_money(self.amount)} {state}{returned}, "
-            f"dated {format_utc(self.at)} ({self.references[0]}{description})"
-        )
+        return f"{format_money(self.amount)} {state}, dated {format_utc(self.at)} ({self.references[0]}{description})"
 
 
 @dataclass(slots=True)
@@ -60,11 +60,13 @@ class RecordedAuthorization:
         yield from (capture.reference for capture in self.captures)
 
     def captured(self, until: datetime | None = None) -> int:
-        own: Sequence[payments.Authorized | payments.Captured] = (
-            [self.authorized] if self.authorized.taken else self.captures
-        )
-        amounts = [(e.at, e.amount) for e in own] + [(e.at, e.amount) for e in self.external]
-        return sum(money.amount for at, money in amounts if until is None or at <= until)
+        """Return the amount captured by `until`, in minor units. A prepayment does not count again per parcel."""
+        captures: list[payments.Authorized | payments.Captured | payments.CapturedExternally] = [*self.external]
+        if self.authorized.taken:
+            captures.append(self.authorized)
+        else:
+            captures.extend(self.captures)
+        return sum(capture.amount.amount for capture in captures if until is None or capture.at <= until)
 
     def describe(self) -> str:
         """Describe the payment as the events record it."""
@@ -82,8 +84,9 @@ def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[Rec
         if isinstance(event, payments.Authorized):
             authorizations.append(RecordedAuthorization(event))
         elif isinstance(event, payments.Captured):
-            for recorded in [item for item in authorizations if edit_of(item.authorized) == edit_of(event)][-1:]:
-                recorded.captures.append(event)
+            of_same_payment = [item for item in authorizations if edit_of(item.authorized) == edit_of(event)]
+            if of_same_payment:
+                of_same_payment[-1].captures.append(event)
         elif isinstance(event, payments.CapturedExternally):
             for recorded in authorizations:
                 if recorded.authorized.reference == event.payment:
@@ -103,15 +106,14 @@ def compare_payment(
     minimum = exported.amount.amount - exported.returned
     if exported.amount == recorded.authorized.amount:
         minimum = min(minimum, 1)
-    matches = exported.amount.currency == recorded.authorized.amount.currency and any(
-        minimum <= captured <= exported.amount.amount if exported.is_captured else captured == 0
-        for captured in (recorded.captured(), recorded.captured(newest))
-    )
-    return (
-        None
-        if matches
-        else difference("another amount", recorded.authorized.key, recorded.describe(), exported.describe())
-    )
+    totals = (recorded.captured(), recorded.captured(newest))
+    if exported.is_captured:
+        is_plausible = any(minimum <= total <= exported.amount.amount for total in totals)
+    else:
+        is_plausible = 0 in totals
+    if is_plausible and exported.amount.currency == recorded.authorized.amount.currency:
+        return None
+    return difference("another amount", recorded.authorized.key, recorded.describe(), exported.describe())
 
 
 def missing_from_export(recorded: RecordedAuthorization) -> Difference:

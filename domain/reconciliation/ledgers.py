@@ -80,9 +80,8 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
         kind: type[Any] = type(event)
         if kind in _STARTED:
             amount = getattr(event, "amount", None)
-            operations[event.key] = RecordedOperation(
-                operation=_STARTED[kind], state="open", amount=amount, since=event.at
-            )
+            started = RecordedOperation(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
+            operations[event.key] = started
         elif isinstance(event, payments.Authorized) and event.taken:
             prepaid.add(event.taken)
             done = replace(operations[event.key], operation="capture", state="done", since=event.at)
@@ -91,6 +90,7 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
             del operations[event.key]
         elif kind in COMPLETED:
             started = operations[event.key]
+            # A `Captured` event holds only one parcel's share of the capture.
             total = started.amount if isinstance(event, payments.Captured) else event.amount
             operations[event.key] = replace(
                 started, state="done", amount=total, since=event.at, reference=event.reference
@@ -136,8 +136,8 @@ def compare_entry(
         case "concluded as not done":
             return difference("concluded here as not done", entry.key, here, there)
         case "open":
-            late = now - recorded.since > grace_period
-            return difference("unanswered here", entry.key, here, there) if late else None
+            is_late = now - recorded.since > grace_period
+            return difference("unanswered here", entry.key, here, there) if is_late else None
         case _:
             same = recorded.amount == entry.amount and recorded.reference == entry.reference
             return None if same else difference("another amount or reference", entry.key, here, there)
@@ -242,15 +242,16 @@ class StockReconciler:
     def differences(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
         """Yield all mismatches. `counted` holds physical inventory counts by stock stream."""
         self.flush()
-        allocated = {
-            (stream, parcel): units for stream, s in self.states.items() for parcel, units in s.allocations.items()
-        }
-        backordered = {
-            (stream, order): units - stock.claim_of(order).reserved
-            for stream, stock in self.states.items()
-            for order, units in stock.backorders.items()
-        }
-        queued = {key: units for waiting in self.queued.values() for key, units in waiting.items()}
+        allocated: Quantities = {}
+        backordered: Quantities = {}
+        for stream, stock in self.states.items():
+            for fulfillment_id, units in stock.allocations.items():
+                allocated[stream, fulfillment_id] = units
+            for order_id, units in stock.backorders.items():
+                backordered[stream, order_id] = units - stock.claim_of(order_id).reserved
+        queued: Quantities = {}
+        for waiting in self.queued.values():
+            queued.update(waiting)
         yield from _compare("allocation", self._required_allocations(), allocated)
         yield from _compare("backorder", queued, backordered)
         yield from _overallocations(self.states)
@@ -259,7 +260,9 @@ class StockReconciler:
     def _required_allocations(self) -> Quantities:
         required: Quantities = {}
         for parcel in self.parcels.values():
-            for units in () if parcel.untracked else parcel.units:
+            if parcel.untracked:
+                continue
+            for units in parcel.units:
                 key = (stock_stream(parcel.warehouse, units.sku), parcel.fulfillment_id)
                 required[key] = required.get(key, 0) + units.quantity
         return required
@@ -267,7 +270,8 @@ class StockReconciler:
 
 def _compare(kind: str, orders: Quantities, stock: Quantities) -> Iterable[Difference]:
     for key in sorted({*orders, *stock}):
-        required, reserved = orders.get(key, 0), stock.get(key, 0)
+        required = orders.get(key, 0)
+        reserved = stock.get(key, 0)
         if required != reserved:
             stream, owner = key
             yield Difference(

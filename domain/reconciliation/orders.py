@@ -26,9 +26,11 @@ CHECKED_AFTER = (OrderClosed, SentAnyway)
 def order_differences(view: OrderView, stocked_skus: Container[str]) -> Iterator[Difference]:
     """Yield the order's differences. `stocked_skus` are the SKUs that have stock records at any warehouse."""
     placed = view.order.placed
-    if placed and view.order.closed:
+    if placed is None:
+        return
+    if view.order.closed:
         yield from _charged_but_not_sent(view, placed, stocked_skus)
-    if placed and any(parcel.sent_report for parcel in view.fulfillments.values()):
+    if any(parcel.sent_report for parcel in view.fulfillments.values()):
         yield from _duplicates(view, placed)
 
 
@@ -46,14 +48,15 @@ def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Co
         is_physical = not line.digital or (line.sku in stocked_skus and _replaces_download(line, lines))
         price_of_rest = placed.total.amount - line.amount * quantity // line.quantity
         is_charged = collected > price_of_rest or number in _charged(view)
-        units = _unresolved(view, [line], quantity) if is_physical and is_charged else 0
-        if units:
+        if not (is_physical and is_charged):
+            continue
+        if units := _unresolved(view, [line], quantity):
             here = f"{units} x {decode_id(line.sku)} charged"
             yield _difference("charged but in no parcel", view, line, here, "not sent from a warehouse")
 
 
 def _replaces_download(line: OrderLine, lines: Mapping[int, OrderLine]) -> bool:
-    """Earlier releases marked every SKU that was swapped for a download as digital."""
+    """Return whether the line is another SKU in place of a download. Earlier releases marked those as digital."""
     downloads = {other.sku for other in lines.values() if other.digital and not other.edit}
     ordered = _as_ordered(line, lines)
     submitted = lines.get(ordered.replaces, ordered)
@@ -67,7 +70,8 @@ def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:
     groups = defaultdict[tuple[int, str], list[OrderLine]](list)
     for line in placed.lines:
         ordered = _as_ordered(line, lines)
-        groups[ordered.replaces or ordered.number, line.sku].append(line)
+        submitted = ordered.replaces or ordered.number
+        groups[submitted, line.sku].append(line)
     for (submitted, sku), group in groups.items():
         per_bundle = max(line.quantity // _as_ordered(line, lines).quantity for line in group)
         wanted = lines[submitted].quantity * per_bundle
@@ -80,6 +84,7 @@ def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:
 
 
 def _charged(view: OrderView) -> Counter[int]:
+    """Return the units of the paid parcels, except those of lost and returned parcels."""
     units = Counter[int]()
     for number, parcel in view.fulfillments.items():
         if view.payment.is_paid(fulfillment_id(view.order_id, number)) and not parcel.undelivered:
@@ -93,9 +98,11 @@ def _shipped(view: OrderView) -> Counter[int]:
     surplus = unbilled_surplus(view) if is_listed else {}
     units = Counter[int]()
     for number, parcel in view.fulfillments.items():
-        if not parcel.undelivered:
-            units += by_line(parcel.units if parcel.handed_over else ())
-            units += by_line(surplus.get(number, ()))
+        if parcel.undelivered:
+            continue
+        if parcel.handed_over:
+            units += by_line(parcel.units)
+        units += by_line(surplus.get(number, ()))
     return units
 
 
@@ -109,10 +116,12 @@ def _unresolved(view: OrderView, lines: list[OrderLine], units: int) -> int:
     refunded += view.payment.refunded_externally(require_placed(view).total.currency)
     refunded += sum(refund.amount.amount for refund in view.process.outside_refunds)
     price = min(line.amount * units // line.quantity for line in lines)
-    return 0 if refunded and refunded >= price else units
+    is_refunded = refunded and refunded >= price
+    return 0 if is_refunded else units
 
 
 def _as_ordered(line: OrderLine, lines: Mapping[int, OrderLine]) -> OrderLine:
+    """Return the line of the bundle if this line is a component, and otherwise the line itself."""
     return lines.get(line.bundle, line)
 
 

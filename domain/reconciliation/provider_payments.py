@@ -34,26 +34,34 @@ def compare(
 ) -> Difference | None:
     """Return the difference, if any. A payment or operation younger than `grace_period` may still be recorded."""
     reference = actual.reference
+    has_money = actual.capturable or actual.captured > actual.refunded
     if actual.currency not in EXPONENTS:
-        if not (actual.capturable or actual.captured > actual.refunded):
+        if not has_money:
             return None
-        here, there = "not compared", f"a payment in the unknown currency {actual.currency}"
+        here = "not compared"
+        there = f"a payment in the unknown currency {actual.currency}"
         return Difference(kind="unknown here", order_id=decode_id(order_id), subject=reference, here=here, there=there)
+
     waiting = [item.reference for item in payment.unsettled_surcharges() if not item.open]
     if reference in waiting and actual.capturable and not actual.captured:
         return None  # the authorized payment of an edit is captured once the order's hold ends
+
+    pending = [(payment.open.operation, payment.open.started_at)] if payment.open else []
     if reference in payment.references():
-        recorded = (payment.captured_on(reference), payment.refunded_on(reference))
-        kind, here = _mismatch(actual, payment, recorded), _describe(actual.currency, *recorded)
+        captured = payment.captured_on(reference)
+        refunded = payment.refunded_on(reference)
+        amounts_match = captured == actual.captured and refunded == actual.refunded
+        kind = _status_mismatch(actual, payment) if amounts_match else "another amount"
+        here = _describe(actual.currency, captured, refunded)
     else:
-        has_money = actual.capturable or actual.captured > actual.refunded
         kind = "unknown here" if has_money and now - actual.at >= grace_period else ""
         here = "no payment has this reference"
-    pending = [(payment.open.operation, payment.open.started_at)] if payment.open else []
-    if reference not in payment.references():
-        pending += [(item.open or "capture", item.open_since or now) for item in payment.unsettled_surcharges()]
-    if not kind or any(now - since < grace_period for _, since in pending):
+        surcharges = payment.unsettled_surcharges()  # any of them may turn out to be this payment
+        pending += [(item.open or "capture", item.open_since or now) for item in surcharges]
+    has_recent_operation = any(now - since < grace_period for _, since in pending)
+    if not kind or has_recent_operation:
         return None
+
     for operation, since in pending:
         kind = "unanswered here"
         here += f"; {operation} open since {format_utc(since)}"
@@ -63,19 +71,20 @@ def compare(
     return Difference(kind=kind, order_id=decode_id(order_id), subject=reference, here=here, there=there)
 
 
-def _mismatch(actual: ProviderPayment, payment: Payment, recorded: tuple[int, int]) -> str:
-    if recorded != (actual.captured, actual.refunded):
-        return "another amount"
+def _status_mismatch(actual: ProviderPayment, payment: Payment) -> str:
+    """Return the kind of difference in the disputes or the authorization, or an empty string if there is none."""
     if actual.disputed and not payment.disputes:
         return "disputed there"
     in_use = actual.reference == payment.reference and payment.remainder() > 0 and not payment.void_failed
     if actual.capturable and not in_use:
         return "still authorized there"
-    if in_use and not (actual.capturable or actual.captured or payment.lapsed):
+    is_released = not (actual.capturable or actual.captured)
+    if in_use and is_released and not payment.lapsed:
         return "released there"
     return ""
 
 
 def _describe(currency: str, captured: int, refunded: int) -> str:
-    amounts = [format_money(Money(amount=amount, currency=currency)) for amount in (captured, refunded)]
-    return "{} captured, {} refunded".format(*amounts)
+    captured_text = format_money(Money(amount=captured, currency=currency))
+    refunded_text = format_money(Money(amount=refunded, currency=currency))
+    return f"{captured_text} captured, {refunded_text} refunded"

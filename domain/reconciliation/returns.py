@@ -31,8 +31,8 @@ class ReturnReconciler:
                     self._add("restock", delivery_id(order_id, number), stock, units.quantity)
             case StockReceived() if event.delivery.startswith(DELIVERY_PREFIX):
                 # An operator may have given an ordinary delivery a similar ID, so only expected units count.
-                expected = self.unmatched["restock", event.delivery, stream]
-                self._add("restock", event.delivery, stream, -event.quantity if expected else 0)
+                if self.unmatched["restock", event.delivery, stream]:
+                    self._add("restock", event.delivery, stream, -event.quantity)
             case ReturnSettled(number=number) if event.replacement_id:
                 self._add("replacement", delivery_id(order_id, number), event.replacement_id, 1)
             case ReplacementLinked(number=number):
@@ -46,12 +46,14 @@ class ReturnReconciler:
 
     def differences(self) -> Iterator[Difference]:
         for (kind, name, other), count in sorted(self.unmatched.items()):
+            unit, compared_with = _MEASURES[kind]
+            direction = "more" if count > 0 else "fewer"
             yield Difference(
                 kind=kind,
                 order_id=name.removeprefix(DELIVERY_PREFIX).rpartition("/")[0],
                 subject=f"{name} {decode_id(other)}",
-                here=f"the return records {abs(count)} {'more' if count > 0 else 'fewer'} {_MEASURES[kind][0]}",
-                there=_MEASURES[kind][1],
+                here=f"the return records {abs(count)} {direction} {unit}",
+                there=compared_with,
             )
 
     def _add(self, kind: str, name: str, other: str, count: int) -> None:

@@ -115,7 +115,7 @@ class TransferReconciler:
                     totals.booked_at = event.at
 
     def _add_surplus(self, sku: str, totals: _Totals, units: int) -> None:
-        """Earlier releases received lost units without reversing their write-off, which adds up too."""
+        """Count a surplus, except for lost units. Earlier releases received those without reversing the write-off."""
         found = min(units, totals.lost)
         totals.lost -= found
         if units > found and not totals.surplus:
@@ -123,7 +123,7 @@ class TransferReconciler:
         totals.surplus += units - found
 
     def _write_off(self, sku: str, units: int) -> None:
-        """A later write-off of the SKU may have corrected a surplus, which the log then no longer proves."""
+        """Reduce the SKU's surpluses, newest first, because the write-off may have corrected them."""
         doubtful = self._with_surplus.get(sku)
         while doubtful and units > 0:
             corrected = min(units, doubtful[-1].surplus)
