@@ -89,6 +89,28 @@ class BackorderQueue:
         kinds = {(home, only_at) for home, only_at, _ in totals}
         return _left_by([(*kind, self._ahead(*kind, order_id, place)) for kind in kinds], free)
 
+    def orders_behind_bundle(self, order_id: str, parts: Iterable["BackorderQueue"]) -> list[str]:
+        """Return the orders behind this one that are limited to some warehouses, and that find units there.
+
+        A bundle that becomes complete at one warehouse gives up the units that it reserved at the others. No event
+        records that, so `gainers` cannot find the orders that get those units.
+        """
+        if not any(only_at for _, only_at, _ in self._usable_totals(self._unallocated())):
+            return []
+        queues = [self, *parts]
+        free = {queue._sku: queue._unallocated() for queue in queues}  # noqa: SLF001
+        if not any(_whole(bundle, free, name) for bundle in self.bundles() for name in self._ledgers):
+            return []
+        found = []
+        is_behind = False
+        for entry in self._turns(merge(*(queue.entries() for queue in queues), key=_place), free):
+            if entry.sku != self._sku:
+                continue
+            if is_behind and entry.quantity and any(free[self._sku].get(name) for name in entry.claim.only_at):
+                found.append(entry.order_id)
+            is_behind = is_behind or entry.order_id == order_id
+        return found
+
     def gainers(self, changes: Mapping[str, int], may_be_whole: Callable[[Recipe, str], bool]) -> list[Entry]:
         """Return the orders that gain from the latest uncommitted events, whose number is given by warehouse.
 
@@ -126,15 +148,22 @@ class BackorderQueue:
         self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
     ) -> dict[str, int]:
         """Reserve for one order after the other, up to the `queued` order or else to `place`, and return the rest."""
-        begun = defaultdict[str, Counter[str]](Counter)
-        for (since, order_id), group in groupby(entries, key=_place):
-            order = list(group)
-            is_own = order_id == queued and any(entry.sku == self._sku for entry in order)
-            is_reached = is_own if queued else place is not None and since > place
-            if is_reached or not any(free[self._sku].values()):
+        for entry in self._turns(entries, free):
+            is_own = entry.order_id == queued and entry.sku == self._sku
+            is_reached = is_own if queued else place is not None and entry.since > place
+            if is_reached:
                 break
-            _reserve_for_order(free, order, begun[order_id])
         return free[self._sku]
+
+    def _turns(self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]]) -> Iterator[Entry]:
+        """Yield each order's entries and then take its units out of `free`, until no unit of this SKU is left."""
+        begun = defaultdict[str, Counter[str]](Counter)
+        for (_, order_id), group in groupby(entries, key=_place):
+            if not any(free[self._sku].values()):
+                return
+            order = list(group)
+            yield from order
+            _reserve_for_order(free, order, begun[order_id])
 
     def _ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
         """Add up the units of one kind that wait at `home` ahead of an order, until they need all the stock."""

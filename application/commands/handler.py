@@ -133,7 +133,7 @@ class CommandHandler:
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
-            own = command.stock_streams(view) | backordered_stock(view)
+            own = command.stock_streams(view).union(*map(backordered_stock, [view, *linked.values()]))
             everywhere = at_all_warehouses(own, self.warehouses)
             # Few changes free units, so only those read the other warehouses, where orders may wait for them.
             with suppress(_MoreStockNeeded):
@@ -171,10 +171,13 @@ class CommandHandler:
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             changes = command.decide(view, context)
-            change = Transition.of(view, changes + update_reservations(view, after(view, changes), context))
+            for order in (view, *context.linked.values()):
+                changes += update_reservations(order, after(order, changes), context)
+            change = Transition.of(view, changes)
             if own and command.adds_stock:
                 refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
-            if context.stock.has_freed_units() and own != at_all_warehouses(own, self.warehouses):
+            waits_elsewhere = not backordered_stock(change.after).issubset(streams)
+            if (waits_elsewhere or context.stock.has_freed_units()) and own != at_all_warehouses(own, self.warehouses):
                 raise _MoreStockNeeded
             waiting = context.stock.newly_fillable_orders(0)
             result = _order_result(command, change, waiting, context)
@@ -210,7 +213,7 @@ def _meta(command: OrderCommand, key: str, actor: str) -> Meta:
 
 
 class _MoreStockNeeded(Exception):
-    """The command freed units, and the same SKUs at the other warehouses were not loaded."""
+    """The command freed or reserved units, and the same SKUs at the other warehouses were not loaded."""
 
 
 def _repeated_result(

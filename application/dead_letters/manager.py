@@ -23,9 +23,11 @@ from orderwright.application.dead_letters.action_types import DecisionContext, O
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.dead_letters.resolution_instructions import advice, history_of
+from orderwright.application.engine.append_requests import with_reservations
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.dead_letters import (
     DeadLetterGroup,
@@ -51,6 +53,7 @@ from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.steps import Context, StockBook
+from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.streams import dead_letter_stream
 
 MAX_ATTEMPTS = 10
@@ -244,7 +247,7 @@ class DeadLetterManager:
                 record.id: (record, _reject_unreadable(record, context) or plan(record, context, operators[record.id]))
                 for record in records
             }
-            pending = self._write(plans, operators, outcomes)
+            pending = self._write(plans, operators, outcomes, context)
         for dead_letter_id in unique_ids:
             busy = dead_letter_id in pending
             message = "the order was modified concurrently; try again" if busy else "there is no such dead letter"
@@ -256,11 +259,16 @@ class DeadLetterManager:
         plans: Mapping[int, tuple[DeadLetterRecord, Plan]],
         operators: Mapping[int, Operator],
         outcomes: dict[int, Outcome],
+        context: DecisionContext,
     ) -> list[int]:
         """Apply the plans. Return the IDs that had a version conflict and must be planned again."""
         wake_ups: list[tuple[str, str]] = []
+        order_ids = sorted({record.run.order_id for record, _ in plans.values() if record.run})
+        streams = set().union(*(backordered_stock(order.view) for order in context.orders.values()))
+        cache = StockCache(self.store.stock, self.store.now)
+        cache.read(streams)
         with self.dead_letters.transaction() as decision:
-            decision.lock(sorted({record.run.order_id for record, _ in plans.values() if record.run}))
+            book = cache.locked_book(decision, streams, order_ids)
             current = decision.get_for_update(list(plans))
             for dead_letter_id, (record, _) in plans.items():
                 if (current[dead_letter_id].state, current[dead_letter_id].deaths) != (record.state, record.deaths):
@@ -268,6 +276,10 @@ class DeadLetterManager:
                         letter=dead_letter_id, done=False, message=_conflict_message(current[dead_letter_id])
                     )
             applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
+            step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
+            for key, plan in applicable.items():
+                if plan.request and (order := context.orders.get(plan.request.lock)):
+                    applicable[key] = replace(plan, request=with_reservations(plan.request, order.view, step_context))
             self._publish([plan.message for plan in applicable.values() if plan.message])
             conflicts = _append(decision, applicable)
             applied = {key: plan for key, plan in applicable.items() if key not in conflicts}

@@ -7,8 +7,13 @@ Use this module when a change comes from outside the order's normal processing, 
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from msgspec.structs import replace
+
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.context import Context, after
+from orderwright.domain.process.stock import allocation
 
 
 def build_append_request(
@@ -30,4 +35,18 @@ def build_append_request(
         new_jobs=sorted(job for key, job in after.desired_jobs.items() if key not in kept),
         dropped=sorted(before.desired_jobs.keys() - kept),
         due_now=after.expedited(before),
+    )
+
+
+def with_reservations(request: AppendRequest, view: OrderView, context: Context) -> AppendRequest:
+    """Add what the request's events do to the order's reservations, and wake the orders that gain from that."""
+    mark = context.stock.savepoint()
+    changed = after(view, tuple((stream, (event,)) for stream, event in request.events))
+    changes = allocation.update_reservations(view, changed, context)
+    versions = {stream: context.stock.version(stream) - len(events) for stream, events in changes}
+    return replace(
+        request,
+        expected=versions | dict(request.expected),
+        events=[*request.events, *((stream, event) for stream, events in changes for event in events)],
+        due_now=list(dict.fromkeys([*request.due_now, *context.stock.newly_fillable_orders(mark)])),
     )

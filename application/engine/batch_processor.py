@@ -113,7 +113,9 @@ class BatchProcessor:
         }
         for order_id, order_inputs in originals.items():  # separately, because the batch may contain a replacement
             replacements = read_replacements(self.store, self.orders[order_id].view)
-            yield self._process_with_stock({order_id: order_inputs}, stock_streams[order_id], options, replacements)
+            reserved = set().union(*map(backordered_stock, replacements.values()))
+            streams = stock_streams[order_id] | at_all_warehouses(reserved, [item.id for item in self.warehouses])
+            yield self._process_with_stock({order_id: order_inputs}, streams, options, replacements)
             inputs = {other: other_inputs for other, other_inputs in inputs.items() if other != order_id}
         without_stock = {
             order_id: order_inputs for order_id, order_inputs in inputs.items() if not stock_streams[order_id]
@@ -248,7 +250,7 @@ class BatchProcessor:
             raise
         for result, append_result in outcome:
             if append_result.outcome != "appended":  # the cached stock includes changes that were rejected
-                self.stock.evict(result.append_request.expected)
+                self.stock.evict(streams if replacements else result.append_request.expected)
         self.stock.mark_committed(streams)
         self._max_part_size = min(2 * self._max_part_size, MAX_PART_SIZE)
         return outcome
@@ -286,7 +288,7 @@ class BatchProcessor:
             for order_id, order_inputs in inputs.items()
         ]
         reach("before_append")
-        if replacements and (holds := hold_requests(results[0], replacements, self.policy, context.now)):
+        if replacements and (holds := hold_requests(results[0], replacements, context)):
             append_results = store.append([results[0].append_request, *holds], holder=options.owner)[:1]
             due = [(job.key.step, hold.lock) for hold in holds for job in hold.new_jobs if job.due is None]
             due += [(Step.ALLOCATE, order_id) for hold in holds for order_id in hold.due_now]

@@ -195,6 +195,7 @@ class _OrderRunner:
         self._deferred: list[Job] = []
         self._left_for_others: set[JobKey] = set()
         self._skipped: set[JobKey] = set()
+        self._woken: list[str] = []
         self._stock_before = context.stock.savepoint()
 
     def conclude(self, job: Job, response: Answer | Exception) -> None:
@@ -308,7 +309,7 @@ class _OrderRunner:
     def _waiting_for_freed_stock(self) -> list[str]:
         """Return other orders that can use the stock just released, longest waiting first."""
         waiting = self._context.stock.newly_fillable_orders(self._stock_before)
-        return [order_id for order_id in waiting if order_id != self._view.order_id]
+        return [order_id for order_id in dict.fromkeys(waiting + self._woken) if order_id != self._view.order_id]
 
     def _current(self) -> LoadedOrder:
         """Return the order with all events decided so far applied."""
@@ -328,6 +329,7 @@ class _OrderRunner:
         if step_result.failed and job.key in self._carried:
             return  # it runs again from its queue row, which can become a dead letter
         self._apply(step_result)
+        self._woken += step_result.wakes
         if step_result.failed:
             self._give_up(job, GiveUp(reason=step_result.failed))
             return

@@ -6,18 +6,18 @@ the dispute or refund.
 """
 
 from collections.abc import Mapping
-from datetime import datetime
 from typing import Any
 
 from msgspec.structs import replace
 
-from orderwright.application.engine.append_requests import build_append_request
+from orderwright.application.engine.append_requests import build_append_request, with_reservations
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventReader
-from orderwright.domain.process import OrderView, Policy, extend, order_stream, payment_stream
+from orderwright.domain.process import OrderView, extend, order_stream, payment_stream
 from orderwright.domain.process.payments.sync import reverses_payment
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
+from orderwright.domain.process.steps import Context
 
 
 def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderView]:
@@ -31,7 +31,7 @@ def read_replacements(store: EventReader, view: OrderView) -> dict[str, OrderVie
 
 
 def hold_requests(
-    result: AdvanceResult, replacements: Mapping[str, OrderView], policy: Policy, now: datetime
+    result: AdvanceResult, replacements: Mapping[str, OrderView], context: Context
 ) -> list[AppendRequest]:
     """Return the requests to append after the result's own, if it records a dispute or a refund at the provider.
 
@@ -45,10 +45,11 @@ def hold_requests(
     stream, requests = payment_stream(view.order_id), []
     version = view.versions[stream]
     for order_id, replacement in replacements.items():
-        changes = hold_replacements([replacement], causes[-1], "payment", now)
+        changes = hold_replacements([replacement], causes[-1], "payment", context.now)
         events: list[tuple[str, Any]] = [(name, event) for name, new in changes for event in new]
         held = extend(replacement, order_stream(order_id), [event for _, event in events])
-        before, after = LoadedOrder.of(replacement, policy), LoadedOrder.of(held, policy)
+        before, after = LoadedOrder.of(replacement, context.policy), LoadedOrder.of(held, context.policy)
         meta = replace(original.meta, command_id=f"linked:{order_id}:{stream}:{version}", correlation_id=order_id)
-        requests.append(build_append_request(before, after, events, meta, {stream: version}))
+        request = build_append_request(before, after, events, meta, {stream: version})
+        requests.append(with_reservations(request, replacement, context))
     return requests

@@ -113,6 +113,7 @@ class ReduceAssignment(Struct, frozen=True, kw_only=True):
     units: tuple[Units, ...]
     at: datetime
     excludes: Literal["", "warehouse", "skus"] = ""
+    waits_at: str = ""
 
 
 class ExtendAssignment(Struct, frozen=True, kw_only=True):

@@ -85,6 +85,7 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
                     at=at,
                     delays_parcels=complete,
                     excludes=command.excludes,
+                    waits_at=command.waits_at,
                 )
             ]
         case ExtendAssignment():

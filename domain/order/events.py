@@ -451,15 +451,17 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
 
     `excludes` is `warehouse` if the parcel's warehouse refused it, and `skus` if a warehouse with untracked stock lacks
     the units. The order then avoids that warehouse, or its SKUs there, until a `NO_WAREHOUSE` hold is released.
+    `waits_at` is then the other warehouse, if any, in whose backorder queue the units wait for their allocation.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     fulfillment_id: str
     units: tuple[Units, ...]
     at: datetime
     delays_parcels: bool = False
     excludes: Literal["", "warehouse", "skus"] = ""
+    waits_at: str = ""
 
     def summary(self) -> str:
         return f"{format_units(self.units)} removed from {format_parcel(self.fulfillment_id)}, to be reallocated"

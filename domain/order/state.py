@@ -236,7 +236,10 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
             return _apply_address_change(order, event)
         case AssignmentReduced():
             kept = _reduce_assignments(order.assignments, event)
-            order = _exclude(order, event) if event.excludes else _keep_places(order, event)
+            if event.excludes:
+                order = _exclude(order, event)
+            if event.waits_at or not event.excludes:
+                order = _keep_places(order, event)
             return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
         case AssignmentExtended():
             return _recount(_apply_extension(order, event))
@@ -329,7 +332,7 @@ def _keep_places(order: Order, event: AssignmentReduced) -> Order:
     homes = {item.units.sku: item.warehouse for item in order.backorders}
     queued = {item.units.line for item in order.backorders}
     places = [
-        Backorder(warehouse=homes.get(units.sku, origin), units=replace(units, quantity=0))
+        Backorder(warehouse=homes.get(units.sku, event.waits_at or origin), units=replace(units, quantity=0))
         for units in event.units
         if units.line not in queued
     ]

@@ -525,6 +525,7 @@ SHAPES_3: dict[str, dict[str, Any]] = {
         **SHAPES_2["FulfillmentCreated"],
         **dict.fromkeys(("own_service?", "buys_label?", "untracked?"), "flag"),
     },
+    "AssignmentReduced": {**SHAPES_2["AssignmentReduced"], "waits_at?": "nonblank"},
     **{name: {**SHAPES_2[name], "name": "text"} for name in ("HoldPlaced", "HoldReleased")},
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},

@@ -95,8 +95,14 @@ class StockBook:
         levels = {warehouse: self[stock_stream(warehouse, sku)] for warehouse in warehouses}
         if not any(stock.backordered for stock in levels.values()):
             return {warehouse: max(0, stock.unallocated()) for warehouse, stock in levels.items()}
-        parts = [self.queue(other, warehouses) for other in sorted(self.bundled_with(sku, warehouses))]
-        return self.queue(sku, warehouses).available_to(order_id, needed, since, parts)
+        return self.queue(sku, warehouses).available_to(order_id, needed, since, self._parts(sku, warehouses))
+
+    def orders_behind_bundle(self, order_id: str, sku: str, warehouses: Sequence[str]) -> list[str]:
+        """See `BackorderQueue.orders_behind_bundle`."""
+        return self.queue(sku, warehouses).orders_behind_bundle(order_id, self._parts(sku, warehouses))
+
+    def _parts(self, sku: str, warehouses: Sequence[str]) -> list[BackorderQueue]:
+        return [self.queue(other, warehouses) for other in sorted(self.bundled_with(sku, warehouses))]
 
     def has_freed_units(self) -> bool:
         """Return whether the applied events have left more units for other orders at some warehouse."""
@@ -160,6 +166,7 @@ class StepResult(Struct, frozen=True, kw_only=True):
       operation. The same applies if the lookup takes longer than `resend_within`.
     - `again_after`: run the step again after this delay.
     - `failed`: append the changes, then dead-letter the job with this reason.
+    - `wakes`: other orders whose `allocate` job must run now, although the changes free no stock.
     """
 
     changes: Changes = ()
@@ -169,6 +176,7 @@ class StepResult(Struct, frozen=True, kw_only=True):
     resend_within: timedelta | None = None
     again_after: timedelta | None = None
     failed: str = ""
+    wakes: tuple[str, ...] = ()
 
 
 def external_call(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:

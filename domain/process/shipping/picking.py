@@ -40,6 +40,7 @@ from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
+from orderwright.domain.process.stock.allocation import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, add_units
 
@@ -114,11 +115,18 @@ def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
 def _route_again(view: OrderView, number: int, context: Context) -> Changes:
     """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
     parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now, excludes="warehouse")
+    warehouse = parcel.created.warehouse if parcel.created else ""
+    reduce = orders.ReduceAssignment(
+        fulfillment_id=parcel_id,
+        units=parcel.units,
+        at=context.now,
+        excludes="warehouse",
+        waits_at=next_warehouse(view, warehouse, context),
+    )
     return (
         on_fulfillment(view, number, fulfillments.StandDown(reason="refused", at=context.now))
         + on_order(view, reduce)
-        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+        + release(warehouse, parcel_id, parcel.units, context)
     )
 
 
@@ -198,7 +206,9 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     changes = on_fulfillment(view, number, report)
     reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
     if parcel.is_untracked():
-        return changes + on_order(view, replace(reduce, excludes="skus"))
+        return changes + on_order(
+            view, replace(reduce, excludes="skus", waits_at=next_warehouse(view, warehouse, context))
+        )
     changes += on_order(view, reduce)
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):

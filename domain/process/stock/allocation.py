@@ -74,7 +74,8 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
         return _hold_for_lack_of_warehouse(view, context)
     claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
     if not (plan.parcels or plan.missing or digital) and order.plans and plan.backorders == order.backorders:
-        return _wait_for_stock(view, _update_queues(view, claims, context), context)
+        result = _wait_for_stock(view, _update_queues(view, claims, context), context)
+        return replace(result, wakes=_orders_behind_bundles(view, claims, context))
     restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
     parts = (*new_parcels, ("", digital)) if digital else new_parcels
     number = max(view.fulfillments, default=0)
@@ -92,7 +93,17 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
         changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
     changes += _update_queues(view, claims, context)
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
-    return StepResult(changes=changes, again_after=context.policy.backorder_recheck if restored else None)
+    again_after = context.policy.backorder_recheck if restored else None
+    return StepResult(changes=changes, again_after=again_after, wakes=_orders_behind_bundles(view, claims, context))
+
+
+def _orders_behind_bundles(
+    view: OrderView, claims: Mapping[str, stocks.Backorder], context: Context
+) -> tuple[str, ...]:
+    """Return the later orders that may gain because a waiting bundle is complete at one warehouse."""
+    tracked = _tracked(context.warehouses, context)
+    skus = [warehouse_and_sku(stream)[1] for stream, backorder in claims.items() if backorder.claim.bundle]
+    return tuple(other for sku in skus for other in context.stock.orders_behind_bundle(view.order_id, sku, tracked))
 
 
 def _complete_waiting_parcels(
@@ -176,6 +187,18 @@ def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Cont
     if pickup:
         warehouses = [warehouse for warehouse in warehouses if not policy.setup_of(warehouse.id).own_service]
     return policy.warehouse_rule(view.order, warehouses) if demand and policy.warehouse_rule else warehouses
+
+
+def next_warehouse(view: OrderView, failed: str, context: Context) -> str:
+    """Return the warehouse at which the units wait that the warehouse `failed` cannot ship, or "" if there is none."""
+    for warehouse in _tracked(candidate_warehouses(view, (), context), context):
+        if warehouse != failed and not _has_refused(view, warehouse):
+            return warehouse
+    return ""
+
+
+def _has_refused(view: OrderView, warehouse: str) -> bool:
+    return (warehouse, "") in view.order.excluded
 
 
 def available_units(
@@ -385,6 +408,9 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
             reserved=quantity - missing,
             bundle=bundles.get(sku, ()),
         )
+        if order.excluded and not claim.only_at:  # reserve last at the warehouses that have refused the order
+            tracked = _tracked(context.warehouses, context)
+            claim = replace(claim, only_at=tuple(sorted(tracked, key=lambda name: _has_refused(view, name))))
         claims.append((stream, stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)))
     return on_stocks(context, claims)
 
