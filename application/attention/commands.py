@@ -69,7 +69,8 @@ class SettleMoneyOwed(OrderCommand):
         return {"note": required_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        item, note = self._owed(view), context.encrypt(view, self.note)
+        item = self._owed(view)
+        note = context.encrypt(view, self.note)
         if isinstance(item.debt, int):
             paid = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
             return on_payment(view, paid)
@@ -82,7 +83,8 @@ class SettleMoneyOwed(OrderCommand):
         return Effect(settled=self._owed(change.before).amount)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        before, after = ({item.key for item in money_owed(view)} for view in (earlier.before, earlier.after))
+        before = {item.key for item in money_owed(earlier.before)}
+        after = {item.key for item in money_owed(earlier.after)}
         return self.item in before - after
 
     def _owed(self, view: OrderView) -> Item:

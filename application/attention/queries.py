@@ -5,6 +5,7 @@ requested stock counts and order-specific problems such as payment disputes.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -144,8 +145,12 @@ def _describe(breaker: BreakerView, operator: str) -> str:
 
 
 def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
+    """Build the item. A row of an order's own rules has its texts; the other kinds get them here."""
     kind = Kind(row.kind)
-    problem, action, actions, command = row.problem, row.action, row.actions, row.command
+    problem = row.problem
+    action = row.action
+    actions = row.actions
+    command = row.command
     dead_letter = row.dead_letter_id or 0
     if kind is Kind.DEAD_LETTER:
         job = describe_step(row.step, row.subject) if row.step else f"process a message from {row.subject}"
@@ -161,7 +166,9 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         )
     elif kind is Kind.UNKNOWN_SKU:
         item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
-        problem, action, actions = item.problem, item.action, item.actions
+        problem = item.problem
+        action = item.action
+        actions = item.actions
     elif kind is Kind.STOCK_CHECK and not row.order_id:
         warehouse, sku = warehouse_and_sku(row.subject)
         delivery = row.problem
@@ -202,8 +209,8 @@ def _cursor(row: AttentionRow) -> str:
 
 
 def _parse_cursor(text: str) -> tuple[datetime, str, str]:
-    try:
-        since, *key, order_id = text.split(",") if text.isprintable() and text.count(",") > 1 else []
-        return datetime.fromisoformat(since).astimezone(UTC), order_id, ",".join(key)  # a delivery ID can have commas
-    except (ValueError, OverflowError):
-        raise CommandRefused(f"{text!r} is not a page cursor; start from the first page", field="after") from None
+    if text.isprintable() and text.count(",") >= 2:
+        since, *key, order_id = text.split(",")  # the key can have a delivery ID with commas
+        with suppress(ValueError, OverflowError):
+            return datetime.fromisoformat(since).astimezone(UTC), order_id, ",".join(key)
+    raise CommandRefused(f"{text!r} is not a page cursor; start from the first page", field="after")

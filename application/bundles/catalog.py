@@ -53,17 +53,22 @@ class BundleCatalog:
         cache.read(streams)
         warnings = {sku: self.warning(recipe) for sku, recipe in new.items()}
         with self.store.transaction() as transaction:
-            book, old = cache.locked_book(transaction, streams, [_LOCK]), transaction.bundles.page()
+            book = cache.locked_book(transaction, streams, [_LOCK])
+            old = transaction.bundles.page()
             _refuse_nesting({**old, **new})
-            results, changes = [], []
+            results = []
+            changes = []
             for sku, recipe in new.items():
                 stocks = {warehouse: book[stock_stream(warehouse, sku)] for warehouse in warehouses}
                 if sku not in old:
                     _refuse_stock(sku, stocks, self.setups)
+                status = "unchanged"
                 if recipe != old.get(sku):
                     changes.append(RecipeChange(sku, recipe, f"bundle {decode_id(sku)}: set to {describe(recipe)}"))
-                status = "unchanged" if recipe == old.get(sku) else "changed" if sku in old else "created"
-                waiting = [decode_id(order) for s in stocks.values() for order, units in s.backorders.items() if units]
+                    status = "changed" if sku in old else "created"
+                waiting = []
+                for stock in stocks.values():
+                    waiting += [decode_id(order_id) for order_id, units in stock.backorders.items() if units]
                 results.append(
                     BundleChange(
                         sku=decode_id(sku), status=status, waiting_orders=tuple(waiting), warning=warnings[sku]

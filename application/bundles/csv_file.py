@@ -21,7 +21,8 @@ _COLUMNS = (
 
 def read_bundles(path: Path) -> tuple[dict[str, list[BundleComponent]], list[str]]:
     """Return the components by bundle, and warnings. Raises `CommandRefused` with the line of an invalid row."""
-    table, bundles = Table(path, _COLUMNS), dict[str, list[BundleComponent]]()
+    table = Table(path, _COLUMNS)
+    bundles = dict[str, list[BundleComponent]]()
     for sku, component in table.read(lambda rows: _parse(table, rows)):
         bundles.setdefault(sku, []).append(component)
     if not bundles:
@@ -30,7 +31,8 @@ def read_bundles(path: Path) -> tuple[dict[str, list[BundleComponent]], list[str
 
 
 def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleComponent]]:
-    seen, ignored = set[tuple[str, str]](), set[str]()
+    seen = set[tuple[str, str]]()
+    ignored = set[str]()
     for location, cells, unrecognized in rows:
         if empty := [name for name in ("bundle", "component", "quantity") if not cells[name]]:
             raise CommandRefused(
@@ -41,13 +43,15 @@ def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleCompo
         for name in (name for name in unrecognized if name not in ignored):
             ignored.add(name)
             table.warn(f"the column {name[:40]!r} was ignored; the optional columns are `price_weight` and `name`")
-        bundle, sku = (decode_id(parse_id(cells[name], name, location)) for name in ("bundle", "component"))
+        bundle = decode_id(parse_id(cells["bundle"], "bundle", location))
+        sku = decode_id(parse_id(cells["component"], "component", location))
         if (bundle, sku) in seen:
             raise CommandRefused(
                 f"{sku} is listed twice for {bundle}; list it once, with its total quantity", field=location
             )
         seen.add((bundle, sku))
-        if not (quantity := parse_units(cells["quantity"], "quantity", location)):
+        quantity = parse_units(cells["quantity"], "quantity", location)
+        if not quantity:
             raise CommandRefused("quantity must be at least 1; remove the row to omit the component", field=location)
         weight = parse_units(cells["price_weight"], "price_weight", location) if cells["price_weight"] else None
         name = parse_note(cells["name"], f"{location}: name")

@@ -59,7 +59,8 @@ def refuse_bundle_stock(
         for stream, event in events
         if isinstance(event, StockReceived | StockAdjusted) and event.quantity > 0
     }
-    if not (recipes := bundles.recipes(added)):
+    recipes = bundles.recipes(added)
+    if not recipes:
         return
     unneeded = Counter[str]()
     for stream in streams:

@@ -100,7 +100,8 @@ class OrderCommand(ABC):
     order_id: str
 
     def __post_init__(self) -> None:
-        for name, value in {"order_id": id_encoding.validate_id(self.order_id, "order_id"), **self.validate()}.items():
+        checked = {"order_id": id_encoding.validate_id(self.order_id, "order_id"), **self.validate()}
+        for name, value in checked.items():
             object.__setattr__(self, name, value)
 
     def validate(self) -> dict[str, object]:
@@ -157,9 +158,8 @@ Command = OrderCommand | StockCommand | StockBatchCommand
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the units with their SKUs as the shop spells them, in line order. Complete bundles count as such."""
     placed = require_placed(view)
-    units = [
-        Units(line=n.number, sku=n.sku, quantity=quantities[n.number]) for n in placed.lines if quantities[n.number]
-    ]
+    lines = [line for line in placed.lines if quantities[line.number]]
+    units = [Units(line=line.number, sku=line.sku, quantity=quantities[line.number]) for line in lines]
     return tuple(replace(item, sku=id_encoding.decode_id(item.sku)) for item in as_ordered(placed.bundles, units))
 
 

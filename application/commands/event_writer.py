@@ -15,7 +15,8 @@ from orderwright.domain.streams import order_id_of
 
 def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: Mapping[str, int]) -> AppendRequest:
     """Build the request that stores the events and updates the job queue, provided that no stream has changed."""
-    before, after = LoadedOrder.of(change.before, policy), LoadedOrder.of(change.after, policy)
+    before = LoadedOrder.of(change.before, policy)
+    after = LoadedOrder.of(change.after, policy)
     return build_append_request(before, after, change.events, meta, stock_versions)
 
 

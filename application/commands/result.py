@@ -191,7 +191,8 @@ class Effect(_Summary):
         parts = [format(change, times) for change in self.stock[:SUMMARY_LINES]]
         if rest := self.stock[SUMMARY_LINES:]:
             total = sum(change.quantity for change in rest)
-            verb = "add" if total > 0 else "transfer" if all(change.destination for change in rest) else "write off"
+            removal = "transfer" if all(change.destination for change in rest) else "write off"
+            verb = "add" if total > 0 else removal
             parts.append(f"{verb} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
         parts += [format(change, times) for change in self.incoming[:SUMMARY_LINES]]
         if more := self.incoming[SUMMARY_LINES:]:

@@ -74,12 +74,14 @@ class StockAddition:
         return booking
 
     def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
-        mark, requests = book.savepoint(), []
+        mark = book.savepoint()
+        requests = []
         incoming: list[IncomingChange] = []
         for plan, meta in self.plans:
             before = {stream: book[stream] for stream, _ in plan.changes}
             expected = {stream: book.version(stream) for stream in before}
-            if not (events := self._apply(plan, book)):
+            events = self._apply(plan, book)
+            if not events:
                 continue
             requests.append(AppendRequest(lock=events[0][0], expected=expected, events=events, meta=meta))
             for stream, old in before.items():
@@ -105,9 +107,8 @@ def needs_orders(plan: StockPlan, book: StockBook) -> bool:
     match plan.changes:
         case [(stream, stocks.Adjust(quantity=quantity)), *_] if quantity < 0:
             stock = book[stream]
-            return -quantity > stock.unallocated() or any(
-                name not in plan.counted_parcels for name in stock.allocations
-            )
+            has_uncounted_parcel = any(name not in plan.counted_parcels for name in stock.allocations)
+            return -quantity > stock.unallocated() or has_uncounted_parcel
         case _:
             return False
 
@@ -135,8 +136,10 @@ def _incoming_changes(stream: str, before: stocks.Stock, after: stocks.Stock) ->
         return
     warehouse, sku = warehouse_and_sku(stream)
     for name in sorted({*before.incoming, *after.incoming}):
-        if (now := after.incoming.get(name)) != before.incoming.get(name):
-            outstanding, day = (now.outstanding, now.expected_on) if now else (0, None)
+        now = after.incoming.get(name)
+        if now != before.incoming.get(name):
+            outstanding = now.outstanding if now else 0
+            day = now.expected_on if now else None
             yield IncomingChange(
                 warehouse=warehouse, sku=decode_id(sku), delivery=name, outstanding=outstanding, expected_on=day
             )
@@ -167,8 +170,10 @@ class StockLoss:
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
         unlocked = cache.book([self._stream])
-        plan, version = self._plan(unlocked[self._stream]), unlocked.version(self._stream)
-        locked, streams = _order_ids(plan.parcels()), self._streams(plan)
+        plan = self._plan(unlocked[self._stream])
+        version = unlocked.version(self._stream)
+        locked = _order_ids(plan.parcels())
+        streams = self._streams(plan)
         if plan.lost:
             streams = sorted(at_all_warehouses(streams, self._warehouses))  # orders may wait at any of them
             cache.read(streams)
@@ -176,7 +181,8 @@ class StockLoss:
             book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
             _require_current(transaction, book, [self._change])
             plan = self._plan(book[self._stream])
-            if not set(_order_ids(plan.parcels())) <= set(locked) or not set(self._streams(plan)) <= set(streams):
+            has_locks = set(_order_ids(plan.parcels())) <= set(locked) and set(self._streams(plan)) <= set(streams)
+            if not has_locks:  # the plan has changed since the read without locks
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
             booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost), [self._change.notice])
             check(booking)
@@ -186,7 +192,8 @@ class StockLoss:
 
     def _plan(self, stock: stocks.Stock) -> _LossPlan:
         """Read orders, newest first, until those that have not progressed at all cover the shortage."""
-        parcels, uncovered = list(stock.allocations), losses.shortage_of(stock, self._adjust)
+        parcels = list(stock.allocations)
+        uncovered = losses.shortage_of(stock, self._adjust)
         progress = self._progress(parcels[:PAGE_SIZE])  # if any parcel is packed, one of the oldest is
         for page in batches(reversed(parcels), PAGE_SIZE):
             if uncovered <= 0:
@@ -233,7 +240,8 @@ class StockLoss:
     ) -> AppendRequest:
         streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
         streams = [stream for stream in {*streams, *backordered_stock(view)} if stream in book]
-        versions, (_, sku) = {stream: book.version(stream) for stream in streams}, warehouse_and_sku(self._stream)
+        versions = {stream: book.version(stream) for stream in streams}
+        _, sku = warehouse_and_sku(self._stream)
         context = Context(now=self._adjust.at, policy=self._policy, stock=book)
         changes: Changes = ()
         for name in parcels:

@@ -47,7 +47,8 @@ class StockHandler:
         parts = command.parts() if isinstance(command, StockBatchCommand) else [command]
         kept = "; ".join(f"the {name} of the first request is kept" for name in parts[0].explanations)
         duplicate = CommandResult(status=Status.DUPLICATE, notice=kept)
-        if not (missing := self._not_booked(parts)):
+        missing = self._not_booked(parts)
+        if not missing:
             return duplicate, ()
         is_delayed = isinstance(command, StockCommand) and command.delays_allocation
         delay = self.policy.consolidation_window if is_delayed else timedelta(0)
@@ -81,7 +82,8 @@ class StockHandler:
         return cache, StockContext(self.store, cache.book(streams), self.warehouses, self.actor, self.store.now())
 
     def require_tracked(self, part: StockCommand) -> None:
-        if (warehouse := part.stocked_warehouse()) and self.policy.setup_of(warehouse).untracked:
+        warehouse = part.stocked_warehouse()
+        if warehouse and self.policy.setup_of(warehouse).untracked:
             raise CommandRefused(
                 f"the stock of {warehouse} is not tracked; add the SKU to its `skus` in the `warehouses` setting "
                 "instead",
@@ -92,7 +94,8 @@ class StockHandler:
         """Return the commands that are not yet recorded. Raises `KeyConflict` if a recorded one differs."""
         booked = list(zip(parts, self.booked(parts), strict=True))
         for part, earlier in booked:
-            if earlier and (conflict := part.conflict(earlier)):
+            conflict = part.conflict(earlier) if earlier else ""
+            if conflict:
                 raise KeyConflict(f"{part.sku} at {part.warehouse} {conflict}", field="quantity")
         return [part for part, earlier in booked if earlier is None]
 

@@ -100,9 +100,8 @@ class CompleteStep(_StepCommand):
             raise CommandRefused(f"the step {self.name} is already done; hold or cancel the order instead")
         if outcome == "done" and self.data and not _has_text(run.data, self._text(), context):
             raise CommandRefused(f"the step {self.name} is already done, with other data", field="data")
-        if outcome == "done" or (
-            outcome == "refused" and self.refused and _has_text(run.refusal, self.refused, context)
-        ):
+        repeats_refusal = outcome == "refused" and self.refused and _has_text(run.refusal, self.refused, context)
+        if outcome == "done" or repeats_refusal:
             return ()
         event = CustomStepSignaled(
             name=self.name,

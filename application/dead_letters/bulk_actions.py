@@ -70,13 +70,15 @@ class Redrive:
         matching = Filter((*criteria.terms, FilterTerm("until", (now,))))
         total = self.source.count(matching)
         tally = RedriveProgress(total if self.limit is None else min(total, self.limit))
-        after, started_at = 0, self.clock()
-        while (remaining := tally.total - tally.done - tally.not_done) > 0:
+        after = 0
+        started_at = self.clock()
+        while tally.done + tally.not_done < tally.total:
+            remaining = tally.total - tally.done - tally.not_done
             page = self.source.page(matching, after=after, limit=min(self._batch_size(), remaining))
             if not page:
                 break
-            if self._throttle(tally, started_at):
-                tally.stopped = True
+            tally.stopped = self._throttle(tally, started_at)
+            if tally.stopped:
                 break
             tally.add(self.decide([record.id for record in page]))
             self.on_progress(tally.done + tally.not_done, tally.total)

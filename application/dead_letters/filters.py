@@ -85,7 +85,8 @@ def _term(word: str, now: datetime, zone: tzinfo) -> FilterTerm:
         raise BadFilter(
             f"supports only = and !=; substring matching with ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name
         )
-    parse = (_order_substring if name == "order" else _verbatim) if is_substring else parse
+    if is_substring:
+        parse = _order_substring if name == "order" else _verbatim
     values = tuple(parse(name, part) for part in text.split(",") if part)
     return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
 

@@ -39,8 +39,10 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     """Return the operator's options for this dead letter, each with its CLI command."""
     if record.origin == WEBHOOK_QUEUE and not record.is_erased:
         return _WEBHOOK.format(id=record.id)
+    if record.run is None and record.is_erased:
+        return _ERASED.format(id=record.id)
     if record.run is None:
-        return (_ERASED if record.is_erased else _MESSAGE if record.has_full_body else _TRUNCATED).format(id=record.id)
+        return (_MESSAGE if record.has_full_body else _TRUNCATED).format(id=record.id)
     view = context.orders[record.run.order_id].view
     if view.order.placed is None:
         return _NO_ORDER.format(id=record.id)
@@ -49,9 +51,11 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
 
 def custom_step_options(view: OrderView, job: JobKey) -> str:
     """Return the commands that end a failed job of a custom step without a retry. Empty for other jobs."""
-    if job.step not in {Step.CUSTOM, Step.UNDO} or (task := task_of(view, job.part, job.ordinal)) is None:
+    task = task_of(view, job.part, job.ordinal) if job.step in {Step.CUSTOM, Step.UNDO} else None
+    if task is None:
         return ""
-    order, parcel = shell_quote_id(job.order_id), f" --parcel {task.parcel}" if task.parcel else ""
+    order = shell_quote_id(job.order_id)
+    parcel = f" --parcel {task.parcel}" if task.parcel else ""
     skip = f"orderwright steps skip {order} {task.step.name}{parcel} --reason <why>"
     return skip if job.step is Step.UNDO else f"{skip}, or orderwright orders cancel {order}"
 
@@ -73,7 +77,8 @@ def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderVi
     key = f" The idempotency key was {operation.key}." if operation else ""
     if job.step is Step.SURCHARGE:
         surcharge = view.payment.surcharges[job.part]
-        amount, key = f" of {format_money(surcharge.amount)}", f" The idempotency key was {surcharge.open_key}."
+        amount = f" of {format_money(surcharge.amount)}"
+        key = f" The idempotency key was {surcharge.open_key}."
     return _UNKNOWN_OUTCOME.format(
         id=record.id,
         order=decode_id(job.order_id),

@@ -20,7 +20,8 @@ class AddComment(OrderCommand):
     note: str
 
     def validate(self) -> dict[str, object]:
-        if not (note := parse_note(self.note).strip()):
+        note = parse_note(self.note).strip()
+        if not note:
             raise CommandRefused("the comment is empty; enter its text", field="note")
         return {"note": note}
 

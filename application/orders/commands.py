@@ -85,7 +85,8 @@ class CancelOrder(OrderCommand):
         return Status.TOO_LATE if change.before.handed_over() and not already_cancelled else Status.NO_CHANGE
 
     def effect(self, change: Transition) -> Effect:
-        view, units = change.before, self._requested(change.before)
+        view = change.before
+        units = self._requested(view)
         pending = by_line(view.order.cancelling_units)
         owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
@@ -213,11 +214,13 @@ class ReleaseOrder(OrderCommand):
         return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        release = orders.ReleaseHold(
-            reason=None, note=context.encrypt(view, self.note), by=context.actor, at=context.now
-        )
+        note = context.encrypt(view, self.note)
         holds = holds_to_release(view.order, self.reason, self.name or "")
-        return on_order(view, *(msgspec.structs.replace(release, name=hold.name) for hold in holds))
+        releases = [
+            orders.ReleaseHold(reason=None, name=hold.name, note=note, by=context.actor, at=context.now)
+            for hold in holds
+        ]
+        return on_order(view, *releases)
 
     def effect(self, change: Transition) -> Effect:
         return money_effects.of_release(change)

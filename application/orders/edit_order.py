@@ -113,13 +113,14 @@ class EditOrder(OrderCommand):
         return ((order_stream(view.order_id), (edit,)),)
 
     def effect(self, change: Transition) -> Effect:
-        view, [edit] = change.before, change.find(EditRequested)
+        view = change.before
+        [edit] = change.find(EditRequested)
         applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
         edited = edits.as_edited(view, edit, edit.at)
-        before, value = value_remaining(view).amount, value_remaining(edited).amount
-        refunded = _money(
-            view, to_refund(view, value) - (to_refund(view, before) if view.order.cancelled or view.order.edits else 0)
-        )
+        before = value_remaining(view).amount
+        value = value_remaining(edited).amount
+        refunded_earlier = to_refund(view, before) if view.order.cancelled or view.order.edits else 0
+        refunded = _money(view, to_refund(view, value) - refunded_earlier)
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -158,7 +159,8 @@ class EditOrder(OrderCommand):
         edit = after.order.edits[-1] if after.order.edits else None
         if edit and edit.refusal:
             return f"edit {edit.request.number} was not applied: {edit.refusal.explanation()}"
-        if not (pending := after.order.editing):
+        pending = after.order.editing
+        if not pending:
             return ""
         packed = packing_notice(after, () if pending.lines else pending.units)
         awaited = "the parcels have stopped"
@@ -215,12 +217,12 @@ class EditOrder(OrderCommand):
         return "" if note == self.paid_by else note
 
     def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
+        """Require a second payment exactly if the edit costs more than the customer has approved."""
         total = require_placed(view).total
-        if (
-            view.process.settled
-            and editing.apply(view.order, edit, view.handed_over(), edit.at).total.amount > total.amount
-        ):
-            raise CommandRefused("money for this order was paid back outside Orderwright; submit a separate order")
+        if view.process.settled:
+            new_total = editing.apply(view.order, edit, view.handed_over(), edit.at).total
+            if new_total.amount > total.amount:
+                raise CommandRefused("money for this order was paid back outside Orderwright; submit a separate order")
         is_paid = bool(edit.token or edit.paid_by)
         if is_paid and not edit.due:
             raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
@@ -231,10 +233,8 @@ class EditOrder(OrderCommand):
                 "(--payment), or say how the shop has collected it (--paid-by)",
                 field="payment",
             )
-        if edit.token.startswith(context.policy.paid_before) and edit.token in (
-            *view.order.payment_tokens(),
-            *view.payment.references(),
-        ):
+        is_checkout_payment = edit.token.startswith(context.policy.paid_before)
+        if is_checkout_payment and edit.token in (*view.order.payment_tokens(), *view.payment.references()):
             raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
 
 
@@ -249,7 +249,9 @@ def _checked(line: L, kind: type[L], name: str) -> L:
             positive(value, f"{name}.{key}")
         if value is not None and (type(value) is not int or not 0 <= value <= limit):
             raise CommandRefused(f"must be a whole number from 0 to {limit}, not {value!r}", field=f"{name}.{key}")
-    texts = {key: parse_text(text, f"{name}.{key}") for key in ("name", "line_id") if (text := getattr(line, key, ""))}
+    texts = {
+        key: parse_text(getattr(line, key), f"{name}.{key}") for key in ("name", "line_id") if getattr(line, key, "")
+    }
     return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
 
 
@@ -271,7 +273,8 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
             f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
             "receive the stock first, or choose other goods"
         )
-    if edit.lines and (step := progress.unrepeatable_step(view)):
+    step = progress.unrepeatable_step(view) if edit.lines else None
+    if step:
         raise CommandRefused(
             f"the step {step} would have to be undone and repeated, but part of the order has shipped; submit a "
             "separate order for what the edit adds"
@@ -280,7 +283,7 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 
 def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
     """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
-    same_fields = all(getattr(first, name) == getattr(second, name) for name in ("units", "notify"))
+    same_fields = first.units == second.units and first.notify == second.notify
     first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
     second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
     return same_fields and first_lines == second_lines

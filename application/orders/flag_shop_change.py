@@ -43,9 +43,12 @@ class FlagShopChange(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         revision = self._revision_hash(view, context)
         known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
-        review, by, now = needs_review(view, self.change), context.actor, context.now
-        if known or not (review or (self.change.suggests_refund and has_shipped(view))):
+        review = needs_review(view, self.change)
+        is_refund_after_shipping = self.change.suggests_refund and has_shipped(view)
+        if known or not (review or is_refund_after_shipping):
             return ()
+        by = context.actor
+        now = context.now
         event = ShopChangeDetected(change=self.change, revision=revision, by=by, at=now, needs_review=review)
         changes: Changes = ((process_stream(view.order_id), (event,)),)
         if can_still_ship(view):

@@ -96,7 +96,8 @@ class RefundOrder(OrderCommand):
         return Status.APPLIED if change.events else Status.DUPLICATE
 
     def effect(self, change: Transition) -> Effect:
-        gateway, outside = change.find(payments.RefundPromised), change.find(OutsideRefundApproved)
+        gateway = change.find(payments.RefundPromised)
+        outside = change.find(OutsideRefundApproved)
         return Effect(
             units=with_skus(change.before, by_line((gateway or outside)[0].units)),
             refunded=_total([share.amount for refund in gateway for share in refund.shares]),
@@ -105,11 +106,11 @@ class RefundOrder(OrderCommand):
         )
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        gateway, outside = earlier.find(payments.RefundPromised), earlier.find(OutsideRefundApproved)
+        gateway = earlier.find(payments.RefundPromised)
+        outside = earlier.find(OutsideRefundApproved)
         refund = (gateway or outside)[0]
-        if by_line(refund.units) != by_line(as_units(earlier.before, self.lines)) or bool(refund.shipping) != bool(
-            self.shipping
-        ):
+        has_same_units = by_line(refund.units) == by_line(as_units(earlier.before, self.lines))
+        if not has_same_units or bool(refund.shipping) != bool(self.shipping):
             return False
         if self.lines or self.shipping:
             return self.amount is None
@@ -147,11 +148,12 @@ class WithdrawRefund(OrderCommand):
             view,
             payments.SettleRefund(number=self.number, how="withdrawn", by=context.actor, note=note, at=context.now),
         )
-        if not changes and all(
-            share.state != "withdrawn" for share in view.payment.refunds[self.number].shares.values()
-        ):
+        if changes:
+            return changes
+        shares = view.payment.refunds[self.number].shares.values()
+        if all(share.state != "withdrawn" for share in shares):
             raise CommandRefused(f"refund {self.number} was already paid, so it cannot be withdrawn", field="number")
-        return changes
+        return ()
 
     def effect(self, change: Transition) -> Effect:
         amounts = [event.amount for event in change.find(payments.RefundSettled)]
@@ -182,8 +184,15 @@ class RecordRefundBounced(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         changes = on_payment(view, payments.RecordBounced(reference=self.reference, code=self.code, at=context.now))
-        for number, refund in () if changes else view.payment.refunds.items():
-            for share in (share for share in refund.shares.values() if share.reference == self.reference):
+        if not changes:
+            self._require_same_failure(view, context)
+        return changes
+
+    def _require_same_failure(self, view: OrderView, context: CommandContext) -> None:
+        """Refuse a report that changes nothing, unless it repeats a recorded failure."""
+        for number, refund in view.payment.refunds.items():
+            shares = [share for share in refund.shares.values() if share.reference == self.reference]
+            for share in shares:
                 if share.state == "pending":
                     raise CommandRefused(
                         f"refund {number} is pending at the payment provider; read its result with "
@@ -194,7 +203,6 @@ class RecordRefundBounced(OrderCommand):
                     raise CommandRefused(
                         f"refund {number} is already recorded as failed with another code", field="code"
                     )
-        return changes
 
     def effect(self, change: Transition) -> Effect:
         events = change.find(payments.RefundBounced)
@@ -279,17 +287,18 @@ class CollectPayment(OrderCommand):
         return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        if not (accepted := change.find(orders.AssignmentExtended)):
+        accepted = change.find(orders.AssignmentExtended)
+        if not accepted:
             view = change.before
             return _charge_again(view) if self.how is Collection.AGAIN else Effect(settled=_unpaid_amount(view))
-        before, after = value_handed_over(change.before), value_handed_over(change.after)
+        before = value_handed_over(change.before)
+        after = value_handed_over(change.after)
         repaid = non_gateway_refunds.repaid_unused(change.before) - non_gateway_refunds.repaid_unused(change.after)
         amount = Money(amount=after.amount - before.amount + repaid, currency=after.currency)
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
-        # The cancellation released the authorization, so the gateway may decline a new one.
-        return (
-            Effect(units=units, charged=amount) if self.how is Collection.AGAIN else Effect(units=units, settled=amount)
-        )
+        if self.how is Collection.AGAIN:  # the cancellation released the authorization, so a new one may be declined
+            return Effect(units=units, charged=amount)
+        return Effect(units=units, settled=amount)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if settled := earlier.find(payments.ParcelSettled):

@@ -21,27 +21,25 @@ def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
 
     The last parcel also triggers the captures that were deferred.
     """
-    view, shipped = change.before, value_handed_over(change.after, accepted).amount
+    view = change.before
+    shipped = value_handed_over(change.after, accepted).amount
     if not accepted and not change.find(HandedOver):
         return Effect()
     paid = funding(view, shipped)
+    prepaid = _money(view, paid.prepaid)
+    unpaid = _money(view, paid.unpaid)
     if defers_capture(change.after):
-        now, later = 0, paid.charged
-    else:
-        now, later = to_charge(view, shipped) if defers_capture(view) else paid.charged, 0
-    return Effect(
-        captured=_money(view, now),
-        deferred=_money(view, later),
-        prepaid=_money(view, paid.prepaid),
-        unpaid=_money(view, paid.unpaid),
-    )
+        return Effect(deferred=_money(view, paid.charged), prepaid=prepaid, unpaid=unpaid)
+    captured = to_charge(view, shipped) if defers_capture(view) else paid.charged
+    return Effect(captured=_money(view, captured), prepaid=prepaid, unpaid=unpaid)
 
 
 def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> Effect:
     """Return what cancelling `units` adds to earlier cancellations. `is_final` means that nothing is left to ship."""
     before = value_remaining(view)
     value = before.amount - value_cancelled(view, units).amount
-    released, refunded = to_release(view, value), to_refund(view, value)
+    released = to_release(view, value)
+    refunded = to_refund(view, value)
     if view.order.cancelled or view.order.cancelling_units:
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
@@ -63,8 +61,10 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
 
 def of_release(change: Transition) -> Effect:
     """Return how the remaining goods are paid, or nothing if neither the hold nor the order has a payment problem."""
-    view, value = change.before, value_remaining(change.before).amount
-    paid, disputed = funding(view, value), balance(view).disputed
+    view = change.before
+    value = value_remaining(view).amount
+    paid = funding(view, value)
+    disputed = balance(view).disputed
     released = {hold.reason for name, hold in view.order.holds.items() if name not in change.after.order.holds}
     if not (paid.unpaid or disputed or released & {HoldReason.AWAITING_PAYMENT, HoldReason.PAYMENT_REVIEW}):
         return Effect()

@@ -95,7 +95,8 @@ class _RecordLostCalls(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         context = replace(context, warehouses=self.warehouses, restore=self.restore)
-        owner, keys = require_placed(view).person.owner, context.key_store
+        owner = require_placed(view).person.owner
+        keys = context.key_store
         erased = self.erased or bool(owner and keys and keys.key(owner) is None)  # also after an aborted run
         changes = recovery.record_lost_calls(view, self.response, context, erased=erased)
         self.decided.append(Transition.of(view, changes))
@@ -133,13 +134,16 @@ class OrderRecovery:
         lost = dict(restore.listed)
         with ThreadPoolExecutor(THREADS) as pool:
             for page in iter_orders(self.handler.store, self.on_progress):
-                views = [
-                    view for view in page if lost.pop(view.order_id, None) or self._may_have_changed(view, restore)
-                ]
+                views = []
+                for view in page:
+                    listed_calls = lost.pop(view.order_id, None)
+                    if listed_calls or self._may_have_changed(view, restore):
+                        views.append(view)
                 requests = [recovery.lookup_request(view, restore, self.handler.policy) for view in views]
                 for view, response in zip(views, pool.map(self._find, requests), strict=True):
                     order_id = decode_id(view.order_id)
-                    if outcome := self._record(order_id, response, restore, erased=order_id in erased):
+                    outcome = self._record(order_id, response, restore, erased=order_id in erased)
+                    if outcome:
                         yield outcome
         for order_id, calls in sorted(lost.items()):
             yield OrderOutcome(order_id=decode_id(order_id), result="lost", detail=_describe(calls))
@@ -186,11 +190,13 @@ class OrderRecovery:
             except OrderwrightError as error:
                 if delay_s is None and isinstance(error, Unavailable | StoreUnavailable):
                     raise
-                reason, may_pass = str(error), isinstance(error, Transient)
+                reason = str(error)
+                may_pass = isinstance(error, Transient)
             else:
                 if isinstance(response, LostCalls):
                     return cast("LostCalls", separate_message(response)[0])  # free text is dropped
-                reason, may_pass = response.reference if isinstance(response, Pending) else "invalid response", True
+                reason = response.reference if isinstance(response, Pending) else "invalid response"
+                may_pass = True
             if delay_s is None or not may_pass:
                 break
             time.sleep(delay_s)

@@ -67,17 +67,22 @@ class CreateReturn(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        number, quantities, window = view.returns.next_number(), self._quantities(view), context.policy.return_window
+        number = view.returns.next_number()
+        quantities = self._quantities(view)
+        window = context.policy.return_window
         require_bundles(view, self.lines, self._available(view), "that can be returned")
         unbilled = self._is_unbilled(view)
-        late = quantities - (quantities if unbilled else eligibility.units_within_window(view, window, context.now))
+        late = Counter[int]() if unbilled else quantities - eligibility.units_within_window(view, window, context.now)
+        units = eligibility.units_of(view, quantities)
+        if self.warehouse:
+            warehouse = context.known_warehouse(self.warehouse)
+        else:
+            warehouse = eligibility.origin_warehouse(view, quantities)
         requested = returns.ReturnRequested(
             number=number,
-            units=eligibility.units_of(view, quantities),
+            units=units,
             reason=self.reason,
-            warehouse=context.known_warehouse(self.warehouse)
-            if self.warehouse
-            else eligibility.origin_warehouse(view, quantities),
+            warehouse=warehouse,
             late=bool(late),
             by=context.actor,
             note=context.encrypt(view, self.note),
@@ -105,11 +110,13 @@ class CreateReturn(OrderCommand):
         return Effect(return_number=view.returns.next_number(), units=with_skus(view, self._quantities(view)))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        requested, view = earlier.find(returns.ReturnRequested)[0], earlier.before
+        view = earlier.before
+        requested = earlier.find(returns.ReturnRequested)[0]
         same_units = (by_line(requested.units), requested.unbilled) == (self._quantities(view), self._is_unbilled(view))
-        options = bool(earlier.find(returns.ReturnApproved)), bool(earlier.find(returns.ReturnLabelRequested))
+        was_approved = bool(earlier.find(returns.ReturnApproved))
+        has_label = bool(earlier.find(returns.ReturnLabelRequested))
         same_details = requested.reason is self.reason and self.warehouse in {"", requested.warehouse}
-        return same_units and same_details and options == (self.approve, self.label)
+        return same_units and same_details and was_approved == self.approve and has_label == self.label
 
     def _quantities(self, view: OrderView) -> Counter[int]:
         return by_line(as_units(view, self.lines)) or self._available(view)
@@ -118,8 +125,10 @@ class CreateReturn(OrderCommand):
         return eligibility.unbilled_units(view) if self._is_unbilled(view) else eligibility.returnable_units(view)
 
     def _is_unbilled(self, view: OrderView) -> bool:
-        lines, returnable = by_line(as_units(view, self.lines)), eligibility.returnable_units(view)
-        return self.unbilled or bool(eligibility.unbilled_units(view) and not (lines or returnable) & returnable)
+        """Assume that unbilled goods come back if none of the requested lines has billed units to return."""
+        returnable = eligibility.returnable_units(view)
+        requested = by_line(as_units(view, self.lines)) or returnable
+        return self.unbilled or bool(eligibility.unbilled_units(view) and not requested & returnable)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -327,13 +336,15 @@ class ReceiveReturn(SettlingCommand):
     def _require_same_receipt(self, context: CommandContext) -> None:
         """Refuse a request that has no units left to receive and contradicts the return's last receipt."""
         receipts = [event for event in context.recorded(returns.ReturnReceived) if event.number == self.number]
-        for last in receipts[-1:]:
-            if bool(last.restocked) != self.restock or self.warehouse not in {"", last.warehouse}:
-                raise CommandRefused(
-                    f"return {self.number} was already received at {last.warehouse}, and its units were "
-                    f"{'restocked' if last.restocked else 'written off'}; if that is wrong, correct the stock with "
-                    "`orderwright stock adjust`"
-                )
+        if not receipts:
+            return
+        last = receipts[-1]
+        if bool(last.restocked) != self.restock or self.warehouse not in {"", last.warehouse}:
+            raise CommandRefused(
+                f"return {self.number} was already received at {last.warehouse}, and its units were "
+                f"{'restocked' if last.restocked else 'written off'}; if that is wrong, correct the stock with "
+                "`orderwright stock adjust`"
+            )
 
     def _warehouse(self, view: OrderView) -> str:
         return self.warehouse or view.returns.require(self.number).opened.warehouse

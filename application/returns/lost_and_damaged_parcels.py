@@ -64,7 +64,8 @@ class ResolveParcel(SettlingCommand):
         return {stock_stream(self._warehouse(view), units.sku) for units in restocked}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        number, problem = self._parcel(view), self._problem(view)
+        number = self._parcel(view)
+        problem = self._problem(view)
         available = eligibility.require_claimable_units(view, number)
         require_bundles(view, self.lines, available, f"left to refund or reship in parcel {number}")
         if self.restock and problem is ParcelProblem.LOST:
@@ -106,11 +107,11 @@ class ResolveParcel(SettlingCommand):
         return changes + restocking.receive(Transition.of(view, changes).after, receipt, context)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        claim, view = earlier.find(returns.ClaimOpened)[0], earlier.before
+        claim = earlier.find(returns.ClaimOpened)[0]
         return (
             self.parcel in {None, claim.parcel}
             and self.problem in {None, claim.problem}
-            and by_line(claim.units) == self._quantities(view)
+            and by_line(claim.units) == self._quantities(earlier.before)
             and bool(earlier.find(returns.ReturnReceived)) == self.restock
             and super().matches(earlier, context)
         )
@@ -171,7 +172,8 @@ class ResolveCancelledReplacement(SettlingCommand):
         return super().validate()
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        if not (owed := eligibility.cancelled_replacement_units(view)):
+        owed = eligibility.cancelled_replacement_units(view)
+        if not owed:
             raise CommandRefused(
                 f"order {self.order_id} has nothing to refund or replace. This action applies only to a "
                 "replacement order (an exchange or reshipment) that was cancelled. Check the order ID. If the "

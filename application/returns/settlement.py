@@ -66,7 +66,8 @@ class SettlingCommand(OrderCommand):
         return own | set(self._encoded_skus().values()) if self.resolution is Resolution.REPLACE else set()
 
     def effect(self, change: Transition) -> Effect:
-        settled, received = change.find(ReturnSettled), change.find(ReturnReceived)
+        settled = change.find(ReturnSettled)
+        received = change.find(ReturnReceived)
         units = settled[0].units if settled else received[0].restocked + received[0].written_off
         shares = [share.amount for refund in change.find(RefundPromised) for share in refund.shares]
         return Effect(
@@ -79,9 +80,8 @@ class SettlingCommand(OrderCommand):
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         number = self._number(earlier.before)
-        settled = (
-            earlier.after.returns.require(number).settlement if number in earlier.after.returns.by_number else None
-        )
+        item = earlier.after.returns.by_number.get(number)
+        settled = item.settlement if item else None
         if self.resolution is None or settled is None:
             return self.resolution is None and not earlier.find(ReturnSettled)
         if any(event.number != number for event in earlier.find(ReturnSettled)):
@@ -100,8 +100,10 @@ class SettlingCommand(OrderCommand):
         """Return `changes` followed by the events of the settlement, if one was requested."""
         if self.resolution is None:
             return changes
-        number, view = self._number(before), Transition.of(before, changes).after
-        if (settled := view.returns.require(number).settlement) and not self._has_terms_of(settled, view, context):
+        number = self._number(before)
+        view = Transition.of(before, changes).after
+        settled = view.returns.require(number).settlement
+        if settled and not self._has_terms_of(settled, view, context):
             raise CommandRefused(
                 f"this return is already settled ({settled.summary()}); a return can be settled only once"
             )
@@ -119,6 +121,7 @@ class SettlingCommand(OrderCommand):
         return changes + settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
 
     def _has_terms_of(self, settled: ReturnSettled, view: OrderView, context: CommandContext) -> bool:
+        """Return whether this request asks for the settlement that is already recorded."""
         if (settled.resolution, settled.fee) != (self.resolution, self.fee):
             return False
         paid = context.linked.get(view.paid_order_id(), view)
@@ -133,14 +136,17 @@ class SettlingCommand(OrderCommand):
             return any(credit.shipping for credit in own) == self.shipping
         if settled.replacement_id != self._replacement_id(view, settled.number):
             return False
-        order = context.linked[settled.replacement_id]
-        placed, skus = require_placed(order), self._encoded_skus()
-        lines, before = placed.lines_by_number(), require_placed(view).lines_by_number()
-        expected = {number: line.sku for number, line in before.items() if number in lines} | skus
-        first_person = (*order.order.former_people, placed.person)[0]
+        return self._describes_replacement(context.linked[settled.replacement_id], view, context)
+
+    def _describes_replacement(self, replacement: OrderView, original: OrderView, context: CommandContext) -> bool:
+        """Return whether the replacement was created with this request's SKUs and address."""
+        placed = require_placed(replacement)
+        sent = {number: line.sku for number, line in placed.lines_by_number().items()}
+        ordered = require_placed(original).lines_by_number()
+        expected = {number: line.sku for number, line in ordered.items() if number in sent} | self._encoded_skus()
+        first_person = (*replacement.order.former_people, placed.person)[0]
         person = context.key_store.decrypt_person(first_person) if self.address and context.key_store else None
-        same_skus = expected.items() <= {number: line.sku for number, line in lines.items()}.items()
-        return same_skus and (not person or person.ship_to == self.address)
+        return expected.items() <= sent.items() and (not person or person.ship_to == self.address)
 
     def _replacement_id(self, view: OrderView, number: int) -> str:
         return encode_id(validate_id(self.replacement_id or f"{decode_id(view.order_id)}-R{number}", "replacement_id"))

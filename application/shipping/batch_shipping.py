@@ -102,7 +102,8 @@ class BatchShipper:
                 plans.append(self._identify(shipment, views[shipment.order_id], histories[shipment.order_id], labels))
             except CommandRefused as error:
                 plans.append(PlannedShipment(shipment, error.reason))
-        plans, now = _without_conflicts(plans), self.handler.now()
+        plans = _without_conflicts(plans)
+        now = self.handler.now()
         for index, plan in enumerate(plans):
             if not plan.skipped:
                 order_id = plan.shipment.order_id
@@ -137,8 +138,10 @@ class BatchShipper:
         command = ShipParcel(shipment.order_id, tracking=shipment.tracking or "", carrier=shipment.carrier)
         recorded = {event.meta.command_id for event in history}
         done = [number for number in view.fulfillments if command_id(command, self._key(number)) in recorded]
-        number, tracking = shipment.parcel, shipment.tracking
-        if tracking is not None and (owner := labels.get(_comparable(tracking))):
+        number = shipment.parcel
+        tracking = shipment.tracking
+        owner = None if tracking is None else labels.get(_comparable(tracking))
+        if owner:
             number, tracking = _labelled_parcel(shipment, view, owner)
         elif tracking is not None:
             _check_new_tracking(tracking)
@@ -149,7 +152,8 @@ class BatchShipper:
 
     def _simulate(self, plan: PlannedShipment, view: OrderView, now: datetime) -> tuple[PlannedShipment, OrderView]:
         """Return the plan with its expected result, and the order after the shipment."""
-        shipment, number = plan.shipment, plan.shipment.parcel or 0
+        shipment = plan.shipment
+        number = shipment.parcel or 0
         command = _command(plan)
         if not _must_ship(view, number, command):
             notice = "" if plan.result.status is Status.DUPLICATE else "it has already shipped"
@@ -202,7 +206,8 @@ def _command(plan: PlannedShipment) -> _ShipPlannedParcel:
 
 def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
     """Return False if the parcel has already shipped as reported. Raise `CommandRefused` if a batch must skip it."""
-    parcel, single = require_parcel(view, number), _single_command(number, command)
+    parcel = require_parcel(view, number)
+    single = _single_command(number, command)
     if parcel.has_left():
         if mark_shipped.has_other_tracking(parcel, command.tracking, command.carrier):
             shown = parcel.as_shipped()
@@ -217,7 +222,8 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
         reason = "it is not on the pick list"
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
-    if not reason and (change := change_to_check(view, number)):
+    change = "" if reason else change_to_check(view, number)
+    if change:
         reason = f"its contents changed, so {change}; then scan it on the Pack page"
     if reason and (parcel.needs_repacking() or questioned_units(view, number, *CONTENT_CAUSES)):
         raise CommandRefused(f"{reason}; {_REPORT_UNITS.format(single)}")
@@ -227,8 +233,11 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
 
 
 def _single_command(number: int | str, command: ShipParcel) -> str:
-    options = [(f"--{name}", text) for name in ("tracking", "carrier") if (text := getattr(command, name))]
-    arguments = [command.order_id, "--parcel", str(number), *(part for pair in options for part in pair)]
+    arguments = [command.order_id, "--parcel", str(number)]
+    if command.tracking:
+        arguments += ["--tracking", command.tracking]
+    if command.carrier:
+        arguments += ["--carrier", command.carrier]
     return f"orderwright parcels shipped {shlex.join(arguments)}"
 
 
@@ -243,13 +252,13 @@ def _only_parcel(view: OrderView, command: ShipParcel) -> int:
     candidates = [n for n, parcel in parcels.items() if not parcel.stood_down or parcel.picks or parcel.tracking]
     if len(candidates) == 1:
         return candidates[0]
-    states = ", ".join(
-        f"{n} {'shipped' if parcel.has_left() else 'cancelled' if parcel.stood_down else 'unshipped'}"
-        for n, parcel in parcels.items()
-    )
+    states = []
+    for number, parcel in parcels.items():
+        state = "cancelled" if parcel.stood_down else "unshipped"
+        states.append(f"{number} {'shipped' if parcel.has_left() else state}")
     single = _single_command("NUMBER", command)
     raise CommandRefused(
-        f"the order has several parcels ({states}); name one in a file's parcel column, or run: {single}"
+        f"the order has several parcels ({', '.join(states)}); name one in a file's parcel column, or run: {single}"
     )
 
 
@@ -299,12 +308,15 @@ def _without_conflicts(plans: Sequence[PlannedShipment]) -> list[PlannedShipment
         if plan.shipment.parcel and not plan.skipped:
             groups["parcel", plan.shipment.name].append(index)
     for index, plan in enumerate(plans):
-        if re.search("[1-9]", tracking := plan.shipment.tracking or ""):
+        tracking = plan.shipment.tracking or ""
+        if re.search("[1-9]", tracking):
             groups["tracking number", _comparable(tracking)].append(index)
     result = list(plans)
     for (what, _), indexes in groups.items():
-        for index in indexes if len(indexes) > 1 else ():
-            other = plans[indexes[index == indexes[0]]].shipment
+        if len(indexes) == 1:
+            continue
+        for index in indexes:
+            other = next(plans[position].shipment for position in indexes if position != index)
             reason = f"the same {what} is also in {other.location or other.name}; keep only the correct row"
             result[index] = PlannedShipment(plans[index].shipment, plans[index].skipped or reason)
     return result

@@ -57,6 +57,7 @@ class WarehouseReport(OrderCommand):
         return parcel_stock(view, self._number(view))
 
     def _number(self, view: OrderView) -> int:
+        """Return the given parcel number, or that of the only parcel which the caller can mean."""
         if self.parcel is not None:
             return self.parcel
         numbers = [
@@ -66,14 +67,13 @@ class WarehouseReport(OrderCommand):
         ]
         if not view.fulfillments:
             raise CommandRefused("the order has no parcel, because no stock was allocated to it", field="parcel")
-        if doubtful := [
-            n for n, p in view.fulfillments.items() if p.stood_down and questioned_units(view, n, "shortage")
-        ]:
+        cancelled = [number for number, parcel in view.fulfillments.items() if parcel.stood_down]
+        if doubtful := [number for number in cancelled if questioned_units(view, number, "shortage")]:
             raise CommandRefused(
                 f"parcel {doubtful[0]} was cancelled after it could have been packed: specify which parcel you mean",
                 field="parcel",
             )
-        if not numbers and any(parcel.stood_down for parcel in view.fulfillments.values()):
+        if cancelled and not numbers:
             raise CommandRefused(
                 "the order's parcels were cancelled; if one of them left anyway, specify its number", field="parcel"
             )
@@ -129,22 +129,18 @@ class ShipParcel(WarehouseReport):
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        number = self._number(view)
         if self.correct:
             return mark_shipped.correct_tracking(
-                view, self._number(view), context, by=context.actor, tracking=self.tracking, carrier=self.carrier
+                view, number, context, by=context.actor, tracking=self.tracking, carrier=self.carrier
             )
-        parcel = departures.require_parcel(view, self._number(view))
+        parcel = departures.require_parcel(view, number)
         require_bundles(view, self.lines, by_line(parcel.reportable_units() + view.order.edited_out), "in the parcel")
+        units = as_units(view, self.lines)
         report = mark_shipped.report_shipment(
-            view,
-            self._number(view),
-            context,
-            by=context.actor,
-            tracking=self.tracking,
-            carrier=self.carrier,
-            units=as_units(view, self.lines),
+            view, number, context, by=context.actor, tracking=self.tracking, carrier=self.carrier, units=units
         )
-        return with_count_check(view, self._number(view), report, context)
+        return with_count_check(view, number, report, context)
 
     def effect(self, change: Transition) -> Effect:
         number = self._number(change.before)
@@ -159,19 +155,23 @@ class ShipParcel(WarehouseReport):
         )
 
     def notice(self, after: OrderView) -> str:
-        left = [(at, n) for n, parcel in after.fulfillments.items() if (at := parcel.as_shipped().left_at)]
-        return "" if self.correct or not left else shipping_notice(after, self.parcel or max(left)[1])
+        times = {number: parcel.as_shipped().left_at for number, parcel in after.fulfillments.items()}
+        left = [(left_at, number) for number, left_at in times.items() if left_at]
+        if self.correct or not left:
+            return ""
+        _, latest = max(left)
+        return shipping_notice(after, self.parcel or latest)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if not any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records):
             return False
         number = self._number(earlier.before)
-        before, after = earlier.before.fulfillments[number], earlier.after.fulfillments[number]
+        before = earlier.before.fulfillments[number]
+        after = earlier.after.fulfillments[number]
         if mark_shipped.has_other_tracking(after, self.tracking, self.carrier):
             return False
-        requested = as_units(earlier.before, self.lines) or (
-            before.shipped_units() if before.has_left() else before.units or before.last_units
-        )
+        contents = before.shipped_units() if before.has_left() else before.units or before.last_units
+        requested = as_units(earlier.before, self.lines) or contents
         current = mark_shipped.with_current_lines(earlier.after, number, requested)
         return by_line(current) == by_line(after.shipped_units())
 
@@ -190,7 +190,8 @@ class _PickupReport(WarehouseReport):
                 "the warehouse, mark it as shipped instead"
             )
         order = view.order
-        if not parcel.handed_over and (order.holds or order.cancelling or order.editing or not parcel.picking):
+        must_wait = order.holds or order.cancelling or order.editing or not parcel.picking
+        if must_wait and not parcel.handed_over:
             raise CommandRefused(
                 f"parcel {number} must not be given to the customer, because the order is on hold, cancelled or "
                 "still being processed; check the order's status"
@@ -384,11 +385,8 @@ class SetParcelDetails(WarehouseReport):
     export_exemption: str = ""
 
     def validate(self) -> dict[str, object]:
-        if (
-            self.weight_g is None
-            and self.size_cm is None
-            and not (self.customs or self.service or self.export_exemption)
-        ):
+        has_measure = self.weight_g is not None or self.size_cm is not None
+        if not (has_measure or self.customs or self.service or self.export_exemption):
             raise CommandRefused("there is nothing to change; enter a weight, a size, customs data or a service")
         self._validate_texts()
         if self.weight_g is not None and positive(self.weight_g, "weight_g") > 10**7:
@@ -416,28 +414,30 @@ class SetParcelDetails(WarehouseReport):
             ("service", r"([\w.&+-][\w .&+-]{0,99}:[ -~]{1,100})?", "Carrier:Service, such as USPS:Priority"),
             ("export_exemption", r"([!-~][ -~]{0,49})?", "at most 50 characters, such as NOEEI 30.37(a)"),
         ):
-            if not isinstance(text := getattr(self, name), str) or not re.fullmatch(pattern, text):
+            text = getattr(self, name)
+            if not isinstance(text, str) or not re.fullmatch(pattern, text):
                 raise CommandRefused(f"must be {form}", field=name)
 
     def stock_streams(self, _view: OrderView) -> set[str]:
         return set()
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        number, by, at = self._number(view), context.actor, context.now
+        number = self._number(view)
         details = fulfillments.SetDetails(
             weight_g=self.weight_g or 0,
             size_cm=self.size_cm,
             customs=tuple(self.customs),
             service=self.service,
             export_exemption=self.export_exemption,
-            by=by,
-            at=at,
+            by=context.actor,
+            at=context.now,
         )
         changes = on_fulfillment(view, number, details)
         others = [parcel for other, parcel in view.fulfillments.items() if other != number]
         if not changes or any(parcel.voided and not (parcel.handed_over or parcel.stood_down) for parcel in others):
             return changes  # replacing another parcel's voided label is a separate decision
-        return changes + on_order(view, ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=at))
+        release = ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=context.actor, at=context.now)
+        return changes + on_order(view, release)
 
     def effect(self, change: Transition) -> Effect:
         return Effect(parcel=self._number(change.before))

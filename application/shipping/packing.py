@@ -44,7 +44,8 @@ class PackParcel(WarehouseReport):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         number = self._number(view)
-        parcel, units = require_parcel(view, number), as_units(view, self.lines)
+        parcel = require_parcel(view, number)
+        units = as_units(view, self.lines)
         if parcel.handed_over and by_line(units) == by_line(parcel.packed):
             return ()
         if reason := reason_not_to_pack(view, number):
@@ -90,7 +91,8 @@ class UnpackParcel(WarehouseReport):
         return on_fulfillment(view, number, Record(event=unpacked)) if can_unpack(view, number) else ()
 
     def effect(self, change: Transition) -> Effect:
-        view, number = change.before, self._number(change.before)
+        view = change.before
+        number = self._number(view)
         return Effect(parcel=number, units=with_skus(view, by_line(view.fulfillments[number].packed)))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:

@@ -149,11 +149,11 @@ class AdjustStock(StockQuantityCommand):
 
     @classmethod
     def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
-        by, at = context.actor, context.now
-        return [
-            StockPlan([(item.stream(), stocks.Adjust(quantity=item.quantity, reason=item.reason, by=by, at=at))])
-            for item in commands
-        ]
+        plans = []
+        for command in commands:
+            adjust = stocks.Adjust(quantity=command.quantity, reason=command.reason, by=context.actor, at=context.now)
+            plans.append(StockPlan([(command.stream(), adjust)]))
+        return plans
 
     def conflict(self, earlier: stocks.StockAdjusted) -> str:
         if earlier.quantity == self.quantity:
@@ -191,7 +191,9 @@ def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: Stoc
 
 def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:
     """Name a surplus, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
-    name, sku, awaited = receipt.delivery, receipt.sku, context.stock[receipt.stream()].incoming
+    name = receipt.delivery
+    sku = receipt.sku
+    awaited = context.stock[receipt.stream()].incoming
     if incoming := awaited.get(name):
         surplus = receipt.quantity - incoming.outstanding
         return f"{surplus} x {sku} arrived beyond the expected units" if surplus > 0 else ""

@@ -60,29 +60,33 @@ class CountRun:
     def record(self, on_progress: Callable[[int, int], None], *, dry_run: bool) -> None:
         """Record the reviewed counts. A dry run only finds the orders that would lose units."""
         execute = partial(self.handler.execute, actor=self.actor, key=self.key, dry_run=dry_run)
-        pending, done = [sku for sku in self.skus if not (sku.refusal or sku.is_repeat)], 0
+        pending = [sku for sku in self.skus if not (sku.refusal or sku.is_repeat)]
+        done = 0
         for batch in batches(pending, BATCH_SIZE):
             separate = [sku for sku in batch if sku.affects_parcels]
-            if not dry_run and (together := [sku.command for sku in batch if not sku.affects_parcels]):
+            together = [sku.command for sku in batch if not sku.affects_parcels]
+            if together and not dry_run:
                 try:
                     execute(StockBatch(together))
                 except CommandRefused:  # something has changed since the review
                     separate = list(batch)
             for sku in separate:
                 _record_one(sku, execute)
-            on_progress(done := done + len(batch), len(pending))
+            done += len(batch)
+            on_progress(done, len(pending))
 
     def _review(self, counts: Sequence[CountStock]) -> Iterator[CountedSku]:
         stock = self.handler.stock_handler(actor=self.actor, key=self.key, dry_run=True)
-        booked, (_, context) = stock.booked(counts), stock.context(counts)
+        booked = stock.booked(counts)
+        _, context = stock.context(counts)
         history = CountHistory(counts, context)
         for count, earlier in zip(counts, booked, strict=True):
-            if earlier and (conflict := count.conflict(earlier)):
-                yield CountedSku(count, refusal=CommandRefused(f"it {conflict}"))
-            elif earlier:
-                yield CountedSku(count, is_repeat=True)
-            else:
+            if not earlier:
                 yield _assess(count, stock, history, context.stock)
+            elif conflict := count.conflict(earlier):
+                yield CountedSku(count, refusal=CommandRefused(f"it {conflict}"))
+            else:
+                yield CountedSku(count, is_repeat=True)
 
 
 def _assess(count: CountStock, handler: StockHandler, history: CountHistory, book: StockBook) -> CountedSku:
@@ -90,12 +94,15 @@ def _assess(count: CountStock, handler: StockHandler, history: CountHistory, boo
     try:
         handler.require_tracked(count)
         assessment = history.assess(count)
-        sku.recorded, sku.difference = assessment.comparison.recorded, assessment.comparison.difference
+        sku.recorded = assessment.comparison.recorded
+        sku.difference = assessment.comparison.difference
         plan = assessment.confirmed_plan()
     except CommandRefused as refusal:
         return replace(sku, refusal=refusal.with_traceback(None))
-    sku.notice, sku.has_warning = plan.notice, assessment.has_warning
-    sku.affects_parcels, sku.is_repeat = needs_orders(plan, book), not plan.changes
+    sku.notice = plan.notice
+    sku.has_warning = assessment.has_warning
+    sku.affects_parcels = needs_orders(plan, book)
+    sku.is_repeat = not plan.changes
     return sku
 
 
@@ -105,5 +112,7 @@ def _record_one(sku: CountedSku, execute: Callable[[CountStock], CommandResult])
     except CommandRefused as refusal:
         sku.refusal = refusal.with_traceback(None)
         return
-    sku.difference, sku.notice = sum(change.quantity for change in result.effect.stock), result.notice
-    sku.is_repeat, sku.losing_orders = not result.applied, result.effect.other_orders if sku.difference < 0 else ()
+    sku.difference = sum(change.quantity for change in result.effect.stock)
+    sku.notice = result.notice
+    sku.is_repeat = not result.applied
+    sku.losing_orders = result.effect.other_orders if sku.difference < 0 else ()

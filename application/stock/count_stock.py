@@ -67,11 +67,8 @@ class CountStock(StockQuantityCommand):
         )
 
     def repeats(self, earlier: stocks.StockCounted, at: datetime) -> bool:
-        return (earlier.quantity, earlier.counted_at, earlier.packed_included) == (
-            self.quantity,
-            at,
-            self.packed_included,
-        )
+        is_same_count = earlier.quantity == self.quantity and earlier.packed_included == self.packed_included
+        return is_same_count and earlier.counted_at == at
 
 
 class Assessment(NamedTuple):
@@ -83,7 +80,8 @@ class Assessment(NamedTuple):
     has_warning: bool = False
 
     def confirmed_plan(self) -> StockPlan:
-        if (doubt := self.comparison.doubt()) and not self.command.confirm:
+        doubt = self.comparison.doubt()
+        if doubt and not self.command.confirm:
             raise CommandRefused(f"{doubt}; check the count, then confirm it", field="confirm")
         return self.plan
 
@@ -92,32 +90,34 @@ class CountHistory:
     """What happened to the counted SKUs since they were counted, and to the parcels that contained them."""
 
     def __init__(self, counts: Sequence[CountStock], context: StockContext) -> None:
-        self._context, self._bundles = context, context.new_bundles(counts)
-        store, oldest = context.store, context.now - MAX_AGE
+        self._context = context
+        self._bundles = context.new_bundles(counts)
+        store = context.store
+        oldest = context.now - MAX_AGE
         times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
         self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
-        released = {
-            count.stream(): (count.at or context.now) - MAX_AGE
-            for count in counts
-            if not count.packed_included
-            and context.stock.version(count.stream())
-            and (count.at or context.now) >= oldest
-        }
-        self._released = store.stock.released_parcels(released) if released else {}
-        streams = {
-            _parcel_stream(name): 0 for count in counts if not count.packed_included for name in self._parcels(count)
-        }
+        may_miss_parcels = [count for count in counts if not count.packed_included]
+        released_since = {}
+        for count in may_miss_parcels:
+            counted_at = count.at or context.now
+            if context.stock.version(count.stream()) and counted_at >= oldest:
+                released_since[count.stream()] = counted_at - MAX_AGE
+        self._released = store.stock.released_parcels(released_since) if released_since else {}
+        streams = {_parcel_stream(name): 0 for count in may_miss_parcels for name in self._parcels(count)}
         self._parcel_events = _by_stream(store.read(streams) if streams else ())
 
     def assess(self, count: CountStock) -> Assessment:
         """Compare a count with the records. Raises `CommandRefused` if it cannot be applied even when confirmed."""
         count.refuse_bundle(self._bundles)
-        context, stream, at = self._context, count.stream(), self._time(count)
-        stock, recent = context.stock[stream], self._events(count)
+        context = self._context
+        stream = count.stream()
+        at = self._time(count)
+        stock = context.stock[stream]
+        recent = self._events(count)
         packed = 0 if count.packed_included else self._packed_units(count, at)
         comparison = compare(count.quantity + packed, at, stock.on_hand, [(r.event, r.recorded_at) for r in recent])
-        latest = [row.event for row in recent if isinstance(row.event, stocks.StockCounted)][-1:]
-        if latest and count.repeats(latest[0], at) and not comparison.difference:
+        earlier = [row.event for row in recent if isinstance(row.event, stocks.StockCounted)]
+        if earlier and count.repeats(earlier[-1], at) and not comparison.difference:
             return Assessment(count, comparison, StockPlan(notice="this count is already recorded"))
         counted = stocks.StockCounted(
             quantity=count.quantity,

@@ -131,10 +131,8 @@ class TransferStock(StockQuantityCommand):
                     field="delivery",
                 )
             sent = _transfer(command.quantity, command.delivery, command.destination, context)
-            expected, based_on = (
-                _expect(command, context, origin=command.warehouse),
-                {target: context.stock.version(target)},
-            )
+            expected = _expect(command, context, origin=command.warehouse)
+            based_on = {target: context.stock.version(target)}
             plans.append(StockPlan([(command.stream(), sent), (target, expected)], based_on=based_on))
         return plans
 
@@ -201,7 +199,9 @@ class CancelIncomingStock(StockCommand):
         if self.lost is not None and not incoming.origin:
             raise CommandRefused(f"applies only to a transfer, but {self.delivery} comes from a supplier", field="lost")
         based_on = {stream: context.stock.version(stream)}
-        units, by, at = incoming.outstanding, context.actor, context.now
+        units = incoming.outstanding
+        by = context.actor
+        at = context.now
         event = stocks.IncomingStockCancelled(
             delivery=self.delivery, quantity=units, lost=bool(self.lost), by=by, at=at
         )
@@ -230,14 +230,17 @@ class CancelIncomingStock(StockCommand):
 
 def outstanding_deliveries(handler: CommandHandler, delivery: str, warehouse: str | None) -> list[ExpectStock]:
     """Return the current announcement of each SKU that has outstanding units. Raises `NotFound` if none has."""
-    found, store, delivery = [], handler.store, id_encoding.validate_id(delivery, "delivery")
+    delivery = id_encoding.validate_id(delivery, "delivery")
+    store = handler.store
+    found = []
     for streams in batches(store.stock.announcements(delivery), BATCH_SIZE):
         cache = StockCache(store.stock, store.now, save_snapshots=False)
         cache.read(streams)
         book = cache.book(streams)
         for stream in streams:
             name, sku = warehouse_and_sku(stream)
-            if warehouse in {None, name} and (incoming := book[stream].incoming.get(delivery)):
+            incoming = book[stream].incoming.get(delivery)
+            if incoming and warehouse in {None, name}:
                 found.append(ExpectStock(name, id_encoding.decode_id(sku), incoming.quantity, delivery=delivery))
     if not found:
         raise NotFound(f"no units of delivery {delivery} are outstanding" + (f" at {warehouse}" if warehouse else ""))
