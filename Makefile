@@ -14,12 +14,16 @@ OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; }
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help:
+	@awk -F ':.*## ' '/^##@ / { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Try it
 
 .PHONY: demo
 demo: venv-run ## process all sample orders and show the result (ARGS goes to the demo)
 	@$(BIN)/orderwright demo $(ARGS)
+
+##@ Test and check
 
 .PHONY: test-unit
 test-unit: venv-dev ## run the fast tests that need no database
@@ -51,6 +55,8 @@ check: venv-dev ## check formatting, lint, types and import contracts
 lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allows
 	@tools/lowest.sh
 
+##@ Benchmarks
+
 .PHONY: bench
 bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/reference/benchmarks.md)
 	@$(BIN)/python -m benchmarks $(ARGS)
@@ -66,6 +72,8 @@ bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ, DBOS and Te
 .PHONY: bench-scale
 bench-scale: venv-dev ## throughput with 1, 2 and 4 workers over RabbitMQ and pgmq, as ratios, with fairness
 	@$(BIN)/python -m benchmarks.scale $(ARGS)
+
+##@ Inject faults and bugs
 
 .PHONY: chaos
 chaos: venv-dev ## run the rows of the fault matrix that every commit must pass (ROW=F24 and SEED=7 for one)
@@ -91,6 +99,8 @@ mutation-score: venv-dev ## count how many of 300 random mutants in money and st
 .PHONY: simulate
 simulate: venv-dev ## run the pipeline under simulated faults, thousands of seeds on all cores (SEEDS=10000; ARGS="--seed 123 --trace")
 	@$(BIN)/python -m tests.simulation --seeds $(or $(SEEDS),10000) $(ARGS)
+
+##@ Generate and maintain
 
 .PHONY: migration
 migration: venv-dev ## make the next migration from the changed files of migrations/functions (NAME=what_it_does)
