@@ -93,8 +93,9 @@ class Storage:
         self._server.start()
         return True
 
+    @once
     def migrated_dsn(self) -> str:
-        """Return the DSN after ensuring that the schema is current.
+        """Return the DSN after ensuring that the schema is current. Only the first successful call checks it.
 
         The embedded database is migrated automatically. Raises `Misconfigured` if an external one has pending
         migrations.

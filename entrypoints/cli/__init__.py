@@ -40,27 +40,29 @@ def main() -> None:
     signal.signal(signal.SIGTERM, _terminate)
     try:
         if module := READ_COMMANDS.get(" ".join(sys.argv[1:3])) or READ_COMMANDS.get(" ".join(sys.argv[1:2])):
-            _run_read_command(module)
+            _load_read_command(module)
         else:
-            from orderwright.entrypoints.cli.registry import app
-
-            app(prog_name="orderwright")
+            import_module(f"{__name__}.registry")
+        _run_command()
     except KeyboardInterrupt:
         sys.exit(130)
 
 
-def _run_read_command(module: str) -> None:
-    """Run a command without loading the others."""
+def _load_read_command(module: str) -> None:
+    """Load a command without loading the others."""
     gc.set_threshold(200_000)  # imports create many objects, but almost no garbage
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
     from orderwright.entrypoints.lazy_imports import import_without
 
     import_without("structlog", optional="rich")  # for a traceback format that our logs do not use
     import_module(f"{__name__}.{module}")
-    from orderwright.entrypoints.cli.app import app
+
+
+def _run_command() -> None:
+    from orderwright.entrypoints.cli.app import app_for
 
     try:
-        app(prog_name="orderwright")
+        app_for(sys.argv[1:])(prog_name="orderwright")
     finally:
         gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
 

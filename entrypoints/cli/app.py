@@ -1,5 +1,7 @@
 """The root Typer application of the CLI. `entrypoints.cli.registry` loads the subcommands."""
 
+from collections.abc import Sequence
+from copy import copy
 from typing import Annotated
 
 import typer
@@ -40,3 +42,17 @@ def group(name: str, description: str) -> typer.Typer:
     subcommands = typer.Typer(cls=Group, help=description, no_args_is_help=True)
     app.add_typer(subcommands, name=name)
     return subcommands
+
+
+def app_for(arguments: Sequence[str]) -> typer.Typer:
+    """Return the application with only the command or group that the first argument names.
+
+    Typer builds the parser of every command before it runs one, which takes about 100 ms. Without a known name, return
+    the whole application, for help, completion and suggestions.
+    """
+    if not arguments:
+        return app
+    narrowed = copy(app)
+    narrowed.registered_commands = [entry for entry in app.registered_commands if entry.name == arguments[0]]
+    narrowed.registered_groups = [entry for entry in app.registered_groups if entry.name == arguments[0]]
+    return narrowed if narrowed.registered_commands or narrowed.registered_groups else app

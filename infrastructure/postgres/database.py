@@ -189,7 +189,7 @@ class Database:
         self._pool = ConnectionPool(
             partial(conninfo, dsn, application=application, writable=writable),
             connection_class=postgres_failover.Primary,
-            min_size=1,
+            min_size=0,  # with 1, a request that arrives during the first connect would open a second connection
             max_size=size,
             timeout=5.0,
             reconnect_timeout=0.0,
