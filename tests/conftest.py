@@ -11,7 +11,6 @@ etcd             three-member cluster shared by the module; faults are reverted 
 certificates     certificate authority for the module
 """
 
-import gc
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -19,6 +18,7 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.entrypoints.process_tuning import tune_gc
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.servers.certificates import Certificates, find_openssl
 from tests.servers.etcd import EtcdCluster, find_etcd
@@ -27,6 +27,7 @@ from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_
 from tests.servers.selection import Node, choose, new_rabbitmq, postgres_in
 
 pytest_plugins = [
+    "tests.plugins.caches",
     "tests.plugins.retries",
     "tests.plugins.seeds",
     "tests.plugins.tiers",
@@ -49,8 +50,8 @@ def pytest_report_header() -> str:
 
 
 def pytest_collection_finish() -> None:
-    """Modules and test items live for the whole run, so the garbage collector need not scan them again."""
-    gc.freeze()
+    """Collect garbage as rarely as a worker does, and never scan the modules and test items again."""
+    tune_gc()
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -39,9 +39,8 @@ def parse(line):
         ("dlq resolve 1 {}", "--taken", "--captured"),
     ],
 )
-def test_former_name_is_equivalent_and_hidden(line, old, new, monkeypatch):
+def test_former_name_is_equivalent_and_hidden(line, old, new):
     assert parse(line.format(old)) == parse(line.format(new))
-    monkeypatch.setattr("typer.testing._get_command", lambda _: ROOT)
     result = CliRunner().invoke(
         app, [*line.partition("{}")[0].split(), "--help"], env={"COLUMNS": "200", "TERM": "dumb"}
     )

@@ -103,8 +103,7 @@ def test_health_probe_help_works_despite_the_fast_path() -> None:
 
 
 @pytest.mark.parametrize("path", ALL_PATHS, ids=" ".join)
-def test_help_lists_usage_and_subcommands(path: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("typer.testing._get_command", lambda _: COMMAND)  # building it takes most of the time
+def test_help_lists_usage_and_subcommands(path: tuple[str, ...]) -> None:
     result = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
     assert result.exit_code == 0
     assert result.exception is None

@@ -1,0 +1,35 @@
+"""Pytest plugin that caches what a real process builds once, but that each test would build again."""
+
+from collections.abc import Iterator
+from functools import cache
+
+import jinja2
+import pytest
+import typer.main
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _cache_command_tree() -> Iterator[None]:
+    """`CliRunner` builds the parsers of all commands for every call, which takes about 100 ms."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("typer.testing._get_command", cache(typer.main.get_command))
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _cache_compiled_templates() -> Iterator[None]:
+    """Each email renderer and each web application has its own Jinja environment, which compiles its templates."""
+    compile_template = jinja2.Environment.compile
+    compiled = {}
+
+    def compile_once(environment, source, name=None, filename=None, **options):
+        if name is None or options:
+            return compile_template(environment, source, name, filename, **options)
+        key = (type(environment), source, name, filename)
+        if key not in compiled:
+            compiled[key] = compile_template(environment, source, name, filename)
+        return compiled[key]
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(jinja2.Environment, "compile", compile_once)
+        yield
