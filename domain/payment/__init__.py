@@ -1,32 +1,26 @@
-"""The payment aggregate: its commands, events, state and decision function."""
+"""The payment aggregate: read its events, its state, then its commands."""
 
 from orderwright.domain.payment.commands import (
+    DECIDER,
     AskAgain,
     PaymentCommand,
-    PromiseRefund,
     RecordAuthorized,
-    RecordBounced,
     RecordCaptured,
     RecordCaptureRefused,
     RecordDeclined,
     RecordDispute,
     RecordExpiring,
     RecordNotDone,
-    RecordRefunded,
-    RecordRefundPending,
-    RecordRefundRefused,
     RecordUnknown,
     RecordVoided,
     RecordVoidRefused,
     RequestSync,
     SettleParcel,
-    SettleRefund,
     StartAuthorization,
     StartCapture,
-    StartRefund,
     StartVoid,
+    decide,
 )
-from orderwright.domain.payment.decider import DECIDER, decide
 from orderwright.domain.payment.events import (
     AuthorizationDeclined,
     AuthorizationExpiring,
@@ -67,6 +61,15 @@ from orderwright.domain.payment.events import (
     VoidedExternally,
     VoidFailed,
     VoidStarted,
+)
+from orderwright.domain.payment.refund import (
+    PromiseRefund,
+    RecordBounced,
+    RecordRefunded,
+    RecordRefundPending,
+    RecordRefundRefused,
+    SettleRefund,
+    StartRefund,
 )
 from orderwright.domain.payment.state import OpenOperation, Payment, Receipt, Refund, Share, evolve
 

@@ -1,18 +1,50 @@
-"""Commands of the payment aggregate.
+"""The commands of an order's payment, each with its rule. Those for refunds are in `refund.py`.
 
-Some commands start a payment operation. Others record a result that the payment gateway or an operator reported.
+A worker authorizes the payment, captures each parcel's amount, and voids the unused amount. Before each call to the
+payment gateway, an event records an idempotency key that stays the same across retries. A payment has at most one
+active authorization and at most one pending gateway call. A result that does not belong to the pending call is a
+duplicate and is ignored. The captured amount never exceeds the authorized amount.
 """
 
+from collections.abc import Sequence
 from datetime import datetime
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
-from orderwright.domain.payment.events import NO_KEY, ParcelShare, RefundEnd, RefundReason, Settlement
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.payment import events
+from orderwright.domain.payment.state import OpenOperation, Payment, evolve
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money
+
+Events = Sequence[events.PaymentEvent]
+
+OPERATION_PENDING = "another payment operation is pending for this order; try again later"
+WAITING_FOR_GATEWAY = "the order is waiting for the payment gateway's response to an earlier request; try again later"
 
 
-class StartAuthorization(Struct, frozen=True, kw_only=True):
+class PaymentCommand(Struct, frozen=True, kw_only=True):
+    """A request to start a payment operation, or to record a result that the gateway or an operator reported."""
+
+    def decide(self, payment: Payment) -> Events:
+        """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
+        raise NotImplementedError
+
+
+def decide(command: PaymentCommand, payment: Payment) -> Events:
+    """Apply the command's rule."""
+    return command.decide(payment)
+
+
+DECIDER: Decider[PaymentCommand, Payment, events.PaymentEvent] = Decider(Payment(), decide, evolve)
+
+
+# --- authorization ---
+
+
+class StartAuthorization(PaymentCommand, frozen=True, kw_only=True):
     """Record that an authorization is about to be requested. An empty `token` means the original payment method."""
 
     order_id: str
@@ -20,8 +52,18 @@ class StartAuthorization(Struct, frozen=True, kw_only=True):
     at: datetime
     token: str = ""
 
+    def decide(self, payment: Payment) -> Events:
+        is_authorized = payment.authorized is not None and not payment.lapsed
+        if payment.open or is_authorized:
+            return []
+        if payment.declined == "hard" and payment.authorized is None:
+            raise CommandRefused("the card was permanently declined, so the payment cannot be authorized again")
+        ordinal = payment.authorizations + 1
+        key = f"{self.order_id}:auth:{ordinal}"
+        return [events.AuthorizationStarted(key=key, ordinal=ordinal, amount=self.amount, token=self.token, at=self.at)]
 
-class RecordAuthorized(Struct, frozen=True, kw_only=True):
+
+class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
     """Record a successful authorization. See `Authorized` for the fields."""
 
     reference: str
@@ -32,16 +74,71 @@ class RecordAuthorized(Struct, frozen=True, kw_only=True):
     one_use: bool = False
     taken: str = ""
 
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "authorize")
+        if operation is None:
+            return []
+        is_prepaid = self.taken and operation.is_covered_by(self.amount)  # the excess of a prepayment is refunded
+        if not is_prepaid:
+            operation.insist_on(self.amount, "authorized")
+        return [events.Authorized(key=operation.key, **asdict(self))]
 
-class RecordDeclined(Struct, frozen=True, kw_only=True):
+
+class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):
     """Record a declined authorization."""
 
     code: str
     hard: bool
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "authorize")
+        if operation is None:
+            return []
+        return [
+            events.AuthorizationDeclined(
+                key=operation.key, code=self.code, kind="hard" if self.hard else "soft", at=self.at
+            )
+        ]
 
-class StartCapture(Struct, frozen=True, kw_only=True):
+
+class RecordExpiring(PaymentCommand, frozen=True, kw_only=True):
+    """Record that the authorization will expire before the next capture, or was closed by the previous one."""
+
+    at: datetime
+
+    def decide(self, payment: Payment) -> Events:
+        if payment.open or not payment.holds_money():
+            return []
+        return [events.AuthorizationExpiring(at=self.at)]
+
+
+class AskAgain(PaymentCommand, frozen=True, kw_only=True):
+    """Request a new authorization for shipped goods whose payment could not be captured.
+
+    With `always`, the request is recorded even if no capture failed or an earlier request was declined.
+    """
+
+    at: datetime
+    always: bool = False
+
+    def decide(self, payment: Payment) -> Events:
+        if payment.open:
+            raise CommandRefused(WAITING_FOR_GATEWAY)
+        if not self.always:
+            if not (payment.capture_failed or payment.can_collect_nothing()):
+                raise CommandRefused(
+                    "there is nothing to collect: the order has no shipped parcel with a failed payment"
+                )
+            if payment.lapsed:
+                return []
+        return [events.AuthorizationExpiring(at=self.at)]
+
+
+# --- capture ---
+
+
+class StartCapture(PaymentCommand, frozen=True, kw_only=True):
     """Record that the payment for a parcel is about to be captured.
 
     `allowance` is the value of all parcels handed over so far, which total captures never exceed. For `last` and
@@ -53,10 +150,37 @@ class StartCapture(Struct, frozen=True, kw_only=True):
     allowance: Money
     at: datetime
     last: bool = False
-    along: tuple[ParcelShare, ...] = ()
+    along: tuple[events.ParcelShare, ...] = ()
+
+    def decide(self, payment: Payment) -> Events:
+        if payment.is_paid(self.fulfillment_id):
+            return []
+        if payment.open:
+            if payment.open.fulfillment_id == self.fulfillment_id:
+                return []
+            raise CommandRefused(OPERATION_PENDING)
+        if self.amount.amount > payment.remainder():
+            raise CommandRefused(
+                "the amount to capture exceeds the authorized amount of the order's payment", field="amount"
+            )
+        if payment.captured_total() + self.amount.amount > self.allowance.amount:
+            raise CommandRefused(
+                "the amount to capture exceeds the value of the goods handed over to the carrier", field="amount"
+            )
+        ordinal = payment.captures.get(self.fulfillment_id, 0) + 1
+        started = events.CaptureStarted(
+            key=f"{self.fulfillment_id}:capture:{ordinal}",
+            ordinal=ordinal,
+            fulfillment_id=self.fulfillment_id,
+            amount=self.amount,
+            at=self.at,
+            last=self.last,
+            along=self.along,
+        )
+        return [started]
 
 
-class RecordCaptured(Struct, frozen=True, kw_only=True):
+class RecordCaptured(PaymentCommand, frozen=True, kw_only=True):
     """Record a successful capture."""
 
     fulfillment_id: str
@@ -64,110 +188,152 @@ class RecordCaptured(Struct, frozen=True, kw_only=True):
     amount: Money
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "capture")
+        if operation is None or operation.fulfillment_id != self.fulfillment_id:
+            return []
+        operation.insist_on(self.amount, "captured")
+        return [
+            events.Captured(
+                key=operation.key,
+                fulfillment_id=share.fulfillment_id,
+                reference=self.reference,
+                amount=share.amount,
+                at=self.at,
+            )
+            for share in operation.shares(self.amount)
+        ]
 
-class RecordCaptureRefused(Struct, frozen=True, kw_only=True):
+
+class RecordCaptureRefused(PaymentCommand, frozen=True, kw_only=True):
     """Record that the gateway rejected a capture."""
 
     fulfillment_id: str
     code: str
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "capture")
+        if operation is None or operation.fulfillment_id != self.fulfillment_id:
+            return []
+        return [events.CaptureFailed(key=operation.key, fulfillment_id=self.fulfillment_id, code=self.code, at=self.at)]
 
-class SettleParcel(Struct, frozen=True, kw_only=True):
+
+class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
     """Mark a parcel as paid elsewhere or written off, after a failed capture or if it `was_cancelled`."""
 
     fulfillment_id: str
     amount: Money
-    how: Settlement
+    how: events.Settlement
     by: str
     note: Note
     at: datetime
     was_cancelled: bool = False
 
+    def decide(self, payment: Payment) -> Events:
+        """Settle a parcel only if the gateway cannot capture its payment, so that the customer never pays twice."""
+        if payment.is_paid(self.fulfillment_id):
+            return []
+        capture_failed = self.fulfillment_id in payment.capture_failed
+        if not (self.was_cancelled or capture_failed or payment.can_collect_nothing()):
+            raise CommandRefused(
+                "the payment gateway can still capture this parcel's payment, so you can neither write off the "
+                "payment nor record it as paid elsewhere"
+            )
+        settled = events.ParcelSettled(
+            fulfillment_id=self.fulfillment_id, amount=self.amount, how=self.how, by=self.by, note=self.note, at=self.at
+        )
+        return [settled]
 
-class StartVoid(Struct, frozen=True, kw_only=True):
+
+# --- void ---
+
+
+class StartVoid(PaymentCommand, frozen=True, kw_only=True):
     """Record that the remainder of the authorization is about to be voided."""
 
     order_id: str
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        if payment.remainder() <= 0 and not payment.unused:
+            return []
+        if pending_operation(payment, "void"):
+            return []
+        if payment.open:
+            raise CommandRefused(OPERATION_PENDING)
+        ordinal = payment.voids + 1
+        return [events.VoidStarted(key=f"{self.order_id}:void:{ordinal}", ordinal=ordinal, at=self.at)]
 
-class RecordVoided(Struct, frozen=True, kw_only=True):
+
+class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
     """Record a successful void."""
 
     reference: str
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "void")
+        if operation is None:
+            return []
+        authorized = operation.amount or payment.authorized
+        currency = authorized.currency if authorized else ""
+        amount = Money(amount=payment.remainder(), currency=currency)
+        return [events.Voided(key=operation.key, reference=self.reference, amount=amount, at=self.at)]
 
-class RecordVoidRefused(Struct, frozen=True, kw_only=True):
+
+class RecordVoidRefused(PaymentCommand, frozen=True, kw_only=True):
     """Record that the gateway rejected a void."""
 
     code: str
     at: datetime
 
-
-class PromiseRefund(Struct, frozen=True, kw_only=True):
-    """Approve a refund of captured money. For the optional fields, see `RefundPromised`."""
-
-    amount: Money
-    reason: RefundReason
-    by: str
-    note: Note
-    at: datetime
-    units: tuple[Units, ...] = ()
-    shipping: int = 0
-    request_digest: str = NO_KEY
+    def decide(self, payment: Payment) -> Events:
+        operation = pending_operation(payment, "void")
+        if operation is None:
+            return []
+        return [events.VoidFailed(key=operation.key, code=self.code, at=self.at)]
 
 
-class StartRefund(Struct, frozen=True, kw_only=True):
-    """Record that part of a refund is about to be sent to the gateway. `ordinal` identifies that `Share`."""
+# --- missing responses, and changes at the provider ---
 
-    ordinal: int
+
+class RecordUnknown(PaymentCommand, frozen=True, kw_only=True):
+    """Record that the outcome of the pending operation is unknown."""
+
+    reason: str
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        pending = payment.open
+        if pending is None or pending.unknown:
+            return []
+        return [events.OutcomeUnknown(key=pending.key, operation=pending.operation, reason=self.reason, at=self.at)]
 
-class RecordRefunded(Struct, frozen=True, kw_only=True):
-    """Record a successful refund."""
 
-    reference: str
-    amount: Money
+class RecordNotDone(PaymentCommand, frozen=True, kw_only=True):
+    """Record an operator's confirmation that the pending operation had no effect."""
+
     at: datetime
 
+    def decide(self, payment: Payment) -> Events:
+        pending = payment.open
+        if pending is None:
+            return []
+        return [events.OperationNotDone(key=pending.key, operation=pending.operation, at=self.at)]
 
-class RecordRefundPending(Struct, frozen=True, kw_only=True):
-    """Record that the gateway accepted a refund and will pay it later."""
 
-    reference: str
+class RequestSync(PaymentCommand, frozen=True, kw_only=True):
+    """Request that the payment be read from the provider. A read that is in progress is repeated."""
+
+    reason: str
     at: datetime
 
-
-class RecordRefundRefused(Struct, frozen=True, kw_only=True):
-    """Record that the gateway rejected a refund."""
-
-    code: str
-    at: datetime
+    def decide(self, payment: Payment) -> Events:
+        return [events.PaymentSyncRequested(reason=self.reason, at=self.at)]
 
 
-class RecordBounced(Struct, frozen=True, kw_only=True):
-    """Record that a refund failed after it was reported as successful. `reference` is the gateway's refund ID."""
-
-    reference: str
-    code: str
-    at: datetime
-
-
-class SettleRefund(Struct, frozen=True, kw_only=True):
-    """Mark a refund as paid elsewhere or withdrawn. Without `fulfillment_id`, this covers all its unpaid shares."""
-
-    number: int
-    how: RefundEnd
-    by: str
-    note: Note
-    at: datetime
-    fulfillment_id: str | None = None
-
-
-class RecordDispute(Struct, frozen=True, kw_only=True):
+class RecordDispute(PaymentCommand, frozen=True, kw_only=True):
     """Record the current status of a dispute. `lost` is None while it is undecided. For `refund`, see the event."""
 
     reference: str
@@ -177,66 +343,27 @@ class RecordDispute(Struct, frozen=True, kw_only=True):
     lost: bool | None = None
     refund: str = ""
 
-
-class RecordUnknown(Struct, frozen=True, kw_only=True):
-    """Record that the outcome of the pending operation is unknown."""
-
-    reason: str
-    at: datetime
-
-
-class RecordNotDone(Struct, frozen=True, kw_only=True):
-    """Record an operator's confirmation that the pending operation had no effect."""
-
-    at: datetime
-
-
-class RecordExpiring(Struct, frozen=True, kw_only=True):
-    """Record that the authorization will expire before the next capture, or was closed by the previous one."""
-
-    at: datetime
-
-
-class AskAgain(Struct, frozen=True, kw_only=True):
-    """Request a new authorization for shipped goods whose payment could not be captured.
-
-    With `always`, the request is recorded even if no capture failed or an earlier request was declined.
-    """
-
-    at: datetime
-    always: bool = False
+    def decide(self, payment: Payment) -> Events:
+        """Record what has changed. No result is final, because an appeal can reopen or reverse it."""
+        changes: list[events.PaymentEvent] = []
+        known = payment.disputes.get(self.reference)
+        recorded_result = known.lost if known else None
+        recorded_refund = known.refund if known else ""
+        is_reopened = recorded_result is not None and self.lost is None
+        if known is None or is_reopened:
+            changes.append(
+                events.Disputed(reference=self.reference, amount=self.amount, reason=self.reason, at=self.at)
+            )
+        has_new_refund = self.refund and not recorded_refund
+        if self.lost is not None and (self.lost != recorded_result or has_new_refund):
+            changes.append(
+                events.DisputeDecided(reference=self.reference, lost=self.lost, at=self.at, refund=self.refund)
+            )
+        return changes
 
 
-class RequestSync(Struct, frozen=True, kw_only=True):
-    """Request that the payment be read from the provider. A read that is in progress is repeated."""
-
-    reason: str
-    at: datetime
-
-
-Result = (
-    RecordAuthorized
-    | RecordDeclined
-    | RecordCaptured
-    | RecordCaptureRefused
-    | RecordVoided
-    | RecordVoidRefused
-    | RecordRefunded
-    | RecordRefundPending
-    | RecordRefundRefused
-)
-RefundCommand = PromiseRefund | StartRefund | RecordBounced | SettleRefund
-PaymentCommand = (
-    StartAuthorization
-    | StartCapture
-    | StartVoid
-    | SettleParcel
-    | RecordUnknown
-    | RecordNotDone
-    | RecordExpiring
-    | AskAgain
-    | RequestSync
-    | RecordDispute
-    | RefundCommand
-    | Result
-)
+def pending_operation(payment: Payment, kind: events.Operation) -> OpenOperation | None:
+    """Return the operation that has no result yet, if it is of this kind."""
+    if payment.open and payment.open.operation == kind:
+        return payment.open
+    return None

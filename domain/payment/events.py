@@ -262,9 +262,8 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     request_digest: str = ""
 
     def summary(self) -> str:
-        amount = Money(
-            amount=sum(share.amount.amount for share in self.shares), currency=self.shares[0].amount.currency
-        )
+        total = sum(share.amount.amount for share in self.shares)
+        amount = Money(amount=total, currency=self.shares[0].amount.currency)
         goods = f" for {format_units(self.units)}" if self.units else ""
         return f"{format_money(amount)}{goods} to be refunded, reason {self.reason}"
 
@@ -533,9 +532,8 @@ class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return (
-            f"authorization of {format_money(self.amount)} {'expired' if self.expired else 'released'} at the provider"
-        )
+        how = "expired" if self.expired else "released"
+        return f"authorization of {format_money(self.amount)} {how} at the provider"
 
 
 class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):

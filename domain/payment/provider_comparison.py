@@ -7,25 +7,14 @@ from collections.abc import Iterator
 from datetime import datetime
 
 from orderwright.domain.outside import PaymentState, RefundState
+from orderwright.domain.payment import events
 from orderwright.domain.payment.commands import RecordDispute
-from orderwright.domain.payment.decider import decide
-from orderwright.domain.payment.events import (
-    CapturedExternally,
-    ExternalRefundFailed,
-    FraudAlertClosed,
-    FraudAlertOpened,
-    PaymentEvent,
-    RefundBounced,
-    Refunded,
-    RefundedExternally,
-    VoidedExternally,
-)
 from orderwright.domain.payment.refund import refund_key
 from orderwright.domain.payment.state import APPROVED, Payment
 from orderwright.domain.values import Money
 
 
-def differences(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+def differences(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[events.PaymentEvent]:
     """Yield the events that bring `payment` in line with `state`.
 
     The caller must fetch `state` from the provider after the latest local payment event. It can still be out of date,
@@ -47,44 +36,52 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
             refund=dispute.refund if dispute.refund in known_refunds else "",
             at=now,
         )
-        yield from decide(command, payment)
+        yield from command.decide(payment)
     yield from _fraud_alerts(payment, state, now)
 
 
-def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Iterator[events.PaymentEvent]:
+    """Open and close alerts as the provider lists them. A review that it no longer lists has ended."""
     for alert in state.fraud_alerts:
         known = payment.fraud_alerts.get(alert.reference)
         if known is None:
-            yield FraudAlertOpened(
+            yield events.FraudAlertOpened(
                 payment=state.reference, reference=alert.reference, kind=alert.kind, reason=alert.reason, at=now
             )
-        if alert.outcome and not (known and known.outcome):
-            yield FraudAlertClosed(reference=alert.reference, outcome=alert.outcome, at=now)
+        was_closed = known and known.outcome
+        if alert.outcome and not was_closed:
+            yield events.FraudAlertClosed(reference=alert.reference, outcome=alert.outcome, at=now)
     # Apart from an approval, only a refund, a dispute or the end of the authorization closes a review.
-    is_intact = (state.capturable or state.captured.amount) and not (state.refunds or state.disputes)
+    has_money = state.capturable or state.captured.amount
+    is_intact = has_money and not (state.refunds or state.disputes)
     listed = {alert.reference for alert in state.fraud_alerts}
     for reference, known in payment.fraud_alerts.items():
-        if (known.payment, known.kind, known.outcome) == (state.reference, "review", "") and reference not in listed:
-            yield FraudAlertClosed(reference=reference, outcome=APPROVED if is_intact else "reversed", at=now)
+        is_open_review = known.kind == "review" and not known.outcome
+        if is_open_review and known.payment == state.reference and reference not in listed:
+            yield events.FraudAlertClosed(reference=reference, outcome=APPROVED if is_intact else "reversed", at=now)
 
 
-def captures_and_voids(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+def captures_and_voids(
+    order_id: str, payment: Payment, state: PaymentState, now: datetime
+) -> Iterator[events.PaymentEvent]:
     """Yield only the differences in the captured and authorized amounts."""
     currency = state.captured.currency
     extra = state.captured.amount - payment.captured_on(state.reference)
     if extra < 0:
         return
-    remainder = payment.remainder() if state.reference == payment.reference and not payment.taken else 0
+    is_current_authorization = state.reference == payment.reference and not payment.taken
+    remainder = payment.remainder() if is_current_authorization else 0
     if extra:
-        yield CapturedExternally(
+        yield events.CapturedExternally(
             capture_id=f"{order_id}+e{len(payment.external_captures) + 1}+0",
             payment=state.reference,
             amount=Money(amount=extra, currency=currency),
             from_authorization=min(extra, remainder),
             at=now,
         )
-    if remainder > extra and not (state.capturable or state.awaiting_customer or payment.closed_by_capture):
-        yield VoidedExternally(
+    has_ended = not (state.capturable or state.awaiting_customer)
+    if remainder > extra and has_ended and not payment.closed_by_capture:
+        yield events.VoidedExternally(
             payment=state.reference,
             amount=Money(amount=remainder - extra, currency=currency),
             expired=state.expired,
@@ -92,24 +89,27 @@ def captures_and_voids(order_id: str, payment: Payment, state: PaymentState, now
         )
 
 
-def _refund(payment: Payment, reference: str, refund: RefundState, now: datetime) -> Iterator[PaymentEvent]:
+def _refund(payment: Payment, reference: str, refund: RefundState, now: datetime) -> Iterator[events.PaymentEvent]:
+    """Yield the changes of one refund at the provider. It is either a share of an approved refund or external."""
     for number, parcel, share in payment.shares():
         if share.reference != refund.reference:
             continue
-        key, amount = refund_key(parcel, share), share.amount
+        key = refund_key(parcel, share)
+        amount = share.amount
         if share.state == "pending" and refund.status != "pending":
-            yield Refunded(
+            yield events.Refunded(
                 key=key, number=number, fulfillment_id=parcel, reference=refund.reference, amount=amount, at=now
             )
         if share.is_issued() and refund.status == "failed":
             code = refund.code or refund.status
-            yield RefundBounced(key=key, number=number, fulfillment_id=parcel, amount=amount, code=code, at=now)
+            yield events.RefundBounced(key=key, number=number, fulfillment_id=parcel, amount=amount, code=code, at=now)
         return
     known = payment.external_refunds.get(refund.reference)
     if refund.ours and known is None:
         return  # its result is still to be recorded, or an operator recorded it under another reference
     if known is None:  # even if it has failed since, so that the result does not depend on the time of the sync
-        yield RefundedExternally(payment=reference, reference=refund.reference, amount=refund.amount, at=now)
-    if refund.status == "failed" and not (known and known.failed):
+        yield events.RefundedExternally(payment=reference, reference=refund.reference, amount=refund.amount, at=now)
+    had_failed = known and known.failed
+    if refund.status == "failed" and not had_failed:
         amount = known.amount if known else refund.amount
-        yield ExternalRefundFailed(payment=reference, reference=refund.reference, amount=amount, at=now)
+        yield events.ExternalRefundFailed(payment=reference, reference=refund.reference, amount=amount, at=now)

@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
-from functools import reduce
 from typing import Literal, assert_never
 
 from msgspec import Struct, field
@@ -11,46 +10,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.payment import surcharge
-from orderwright.domain.payment.events import (
-    AuthorizationDeclined,
-    AuthorizationExpiring,
-    AuthorizationStarted,
-    Authorized,
-    Captured,
-    CapturedExternally,
-    CaptureFailed,
-    CaptureStarted,
-    Disputed,
-    DisputeDecided,
-    ExternalRefundFailed,
-    FraudAlertClosed,
-    FraudAlertOpened,
-    Operation,
-    OperationNotDone,
-    OutcomeUnknown,
-    ParcelSettled,
-    ParcelShare,
-    PaymentEvent,
-    PaymentKeysReserved,
-    PaymentSynced,
-    PaymentSyncRequested,
-    RefundBounced,
-    Refunded,
-    RefundedExternally,
-    RefundPending,
-    RefundPromised,
-    RefundReason,
-    RefundRefused,
-    RefundSettled,
-    RefundStarted,
-    ReservedKey,
-    UnusedPayment,
-    Voided,
-    VoidedExternally,
-    VoidFailed,
-    VoidStarted,
-)
+from orderwright.domain.payment import events, surcharge
 from orderwright.domain.payment.surcharge import Surcharge
 from orderwright.domain.streams import order_of_key
 from orderwright.domain.values import Money, Units
@@ -64,7 +24,7 @@ APPROVED = "approved"
 class OpenOperation(Struct, frozen=True, kw_only=True):
     """A gateway operation with no result yet. `unknown` means that it may have been processed without confirmation."""
 
-    operation: Operation
+    operation: events.Operation
     key: str
     ordinal: int
     started_at: datetime
@@ -72,15 +32,14 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
     fulfillment_id: str | None = None
     token: str = ""
     last: bool = False
-    along: tuple[ParcelShare, ...] = ()
+    along: tuple[events.ParcelShare, ...] = ()
     unknown: bool = False
 
-    def shares(self, amount: Money) -> Iterator[ParcelShare]:
-        """Split a captured amount by parcel."""
+    def shares(self, amount: Money) -> Iterator[events.ParcelShare]:
+        """Split a captured amount by parcel. The operation's own parcel gets what the others leave."""
         others = sum([share.amount.amount for share in self.along])
-        yield ParcelShare(
-            fulfillment_id=self.fulfillment_id or "", amount=replace(amount, amount=amount.amount - others)
-        )
+        own = replace(amount, amount=amount.amount - others)
+        yield events.ParcelShare(fulfillment_id=self.fulfillment_id or "", amount=own)
         yield from self.along
 
     def is_covered_by(self, amount: Money) -> bool:
@@ -206,72 +165,63 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Payment(Struct, frozen=True, kw_only=True):
-    """The current state of an order's payment.
-
-    `authorized` and `voided` are totals over all authorizations. These fields describe the latest authorization:
-
-    - `reference`: its ID at the gateway.
-    - `one_capture`: it allows only one capture.
-    - `one_use`: the payment method cannot be authorized again.
-    - `taken`: the capture reference, if the checkout captured it immediately.
-    - `lapsed`: it will not last until the next capture and must be voided and replaced.
-    - `drawn_on`: some of it has been captured. `closed_by_capture`: that capture released the rest.
-
-    `receipts` and `settled` (amounts that the gateway will not collect) are keyed by fulfillment ID, `refunds` by
-    refund number, and `disputes` and `fraud_alerts` by gateway reference. These fields support the comparison with the
-    provider:
-
-    - `accepted`: the reference of every authorization, with the amount that its checkout captured.
-    - `external_captures`, by capture ID, and `external_refunds`, by reference: what was done at the provider.
-      `drawn_externally` is the part of those captures that came from `authorized`.
-    - `unused`: checkout payments to void when the order ends. A void was already sent for `unused_voided`.
-    - `sync_incomplete`: an operation was open during the last sync, so another sync follows its result.
-    - `sync_requests`: when a sync was last requested, by reason.
-    - `reserved_keys`: the idempotency keys of operations that the database lost in a restore. `recovered_refunds`
-      maps the references of those `external_refunds` that were such operations to their request digests.
-
-    `surcharges` holds the second payments of edits, by edit number. A captured one is also in `external_captures`.
-    """
+    """The current state of an order's payment. The class is exported, so its fields keep their names."""
 
     open: OpenOperation | None = None
-    authorizations: int = 0
+
+    # All authorizations, and their totals
+    authorizations: int = 0  # the number that were requested
     authorized: Money | None = None
-    reference: str | None = None
+    voided: Money | None = None
+    accepted: Mapping[str, int] = field(default_factory=dict)  # by reference: the amount that its checkout captured
+    decline_codes: Mapping[int, str] = field(default_factory=dict)  # by ordinal
+    voids: int = 0  # the number that were requested
+
+    # The latest authorization
+    declined: Literal["hard", "soft"] | None = None
+    reference: str | None = None  # its ID at the gateway
     authorized_at: datetime | None = None
     expires_at: datetime | None = None
-    lapsed: bool = False
-    drawn_on: bool = False
-    one_capture: bool = False
-    one_use: bool = False
-    taken: str = ""
-    declined: Literal["hard", "soft"] | None = None
-    decline_codes: Mapping[int, str] = field(default_factory=dict)
+    one_capture: bool = False  # it allows only one capture
+    one_use: bool = False  # the payment method cannot be authorized again
+    taken: str = ""  # the capture reference, if the checkout captured it immediately
+    drawn_on: bool = False  # some of it has been captured
+    closed_by_capture: bool = False  # that capture released the rest
+    lapsed: bool = False  # it will not last until the next capture, and must be voided and replaced
+    void_failed: str | None = None  # the gateway's error code
+
+    # Captures, by fulfillment ID
+    captures: Mapping[str, int] = field(default_factory=dict)  # the number that were requested
     captured: Mapping[str, Money] = field(default_factory=dict)
-    captures: Mapping[str, int] = field(default_factory=dict)
-    capture_failed: Mapping[str, str] = field(default_factory=dict)
-    receipts: Mapping[str, Receipt] = field(default_factory=dict)
-    settled: Mapping[str, Money] = field(default_factory=dict)
+    receipts: Mapping[str, Receipt] = field(default_factory=dict)  # also those of `external_captures`
+    capture_failed: Mapping[str, str] = field(default_factory=dict)  # the gateway's error code
+    settled: Mapping[str, Money] = field(default_factory=dict)  # amounts that the gateway will not collect
+
+    # Orderwright's own refunds, by refund number
     refunds: Mapping[int, Refund] = field(default_factory=dict)
-    refund_runs: int = 0
+    refund_runs: int = 0  # the highest job ordinal of a `Share`
+
+    # The second payments of edits, by edit number. A captured one is also in `external_captures`.
+    surcharges: Mapping[int, Surcharge] = field(default_factory=dict)
+
+    # What happened at the provider: captures by capture ID, and everything else by gateway reference
+    external_captures: Mapping[str, Money] = field(default_factory=dict)
+    drawn_externally: int = 0  # the part of those captures that came from `authorized`
+    external_refunds: Mapping[str, ExternalRefund] = field(default_factory=dict)
     disputes: Mapping[str, Dispute] = field(default_factory=dict)
     fraud_alerts: Mapping[str, FraudAlert] = field(default_factory=dict)
-    voids: int = 0
-    voided: Money | None = None
-    void_failed: str | None = None
-    closed_by_capture: bool = False
-    accepted: Mapping[str, int] = field(default_factory=dict)
-    external_captures: Mapping[str, Money] = field(default_factory=dict)
-    external_refunds: Mapping[str, ExternalRefund] = field(default_factory=dict)
-    drawn_externally: int = 0
-    unused: tuple[UnusedPayment, ...] = ()
-    unused_voided: tuple[UnusedPayment, ...] = ()
+
+    # The sync, which compares the payment with the provider's record
     sync_requested: bool = False
-    sync_incomplete: bool = False
-    sync_requests: Mapping[str, datetime] = field(default_factory=dict)
+    sync_requests: Mapping[str, datetime] = field(default_factory=dict)  # the time of the last request, by reason
+    sync_incomplete: bool = False  # an operation was open during the last sync, so another sync follows its result
     synced_at: datetime | None = None
-    reserved_keys: frozenset[str] = frozenset()
-    recovered_refunds: Mapping[str, str] = field(default_factory=dict)
-    surcharges: Mapping[int, Surcharge] = field(default_factory=dict)
+    unused: tuple[events.UnusedPayment, ...] = ()  # checkout payments to void when the order ends
+    unused_voided: tuple[events.UnusedPayment, ...] = ()  # those for which a void was already sent
+
+    # Operations that the database lost in a restore. Such a refund is also in `external_refunds`.
+    reserved_keys: frozenset[str] = frozenset()  # their idempotency keys
+    recovered_refunds: Mapping[str, str] = field(default_factory=dict)  # the request digest, by reference
 
     def needs_sync(self) -> bool:
         """Return whether the payment must be read from the provider now."""
@@ -284,18 +234,27 @@ class Payment(Struct, frozen=True, kw_only=True):
     def references(self) -> tuple[str, ...]:
         """Return the gateway's references of all payments that the order has used."""
         external = [self.receipts[capture].authorization for capture in self.external_captures]
-        return tuple(filter(None, dict.fromkeys([*self.accepted, *external])))
+        distinct = dict.fromkeys([*self.accepted, *external])
+        return tuple([reference for reference in distinct if reference])
 
     def captured_on(self, reference: str) -> int:
         """Return the total captured on one authorization, in minor units: at checkout, for parcels or externally."""
         prepaid = self.accepted.get(reference, 0)
+        # The captures of a prepaid order's parcels only use money that the checkout has captured.
         captures = self.external_captures if prepaid else {**self.captured, **self.external_captures}
-        return prepaid + sum(c.amount for key, c in captures.items() if self.receipts[key].authorization == reference)
+        total = prepaid
+        for capture_id, captured in captures.items():
+            if self.receipts[capture_id].authorization == reference:
+                total += captured.amount
+        return total
 
     def refunded_on(self, reference: str) -> int:
         """Return the total refunded on one authorization, in minor units, including pending and external refunds."""
-        own = [s for _, key, s in self.shares() if s.is_issued() and self.receipts[key].authorization == reference]
-        return sum(share.amount.amount for share in own) + self._external_refunds_by_payment()[reference]
+        total = self.refunded_externally_on(reference)
+        for _, parcel, share in self.shares():
+            if share.is_issued() and self.receipts[parcel].authorization == reference:
+                total += share.amount.amount
+        return total
 
     def captured_externally(self, currency: str) -> int:
         """Return the total of the external captures in minor units."""
@@ -317,7 +276,7 @@ class Payment(Struct, frozen=True, kw_only=True):
         With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
         """
         states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
-        owed, replaced = Counter[int](), Counter[int]()
+        owed = Counter[int]()
         for number, _, share in self.shares():
             if share.state in states and share.amount.currency == currency:
                 owed[number] += share.amount.amount
@@ -327,7 +286,8 @@ class Payment(Struct, frozen=True, kw_only=True):
         if not failed:
             lost = [dispute for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
             payouts += [(dispute.amount, tuple(sorted(dispute.unsettled))) for dispute in lost]
-        for amount, numbers in payouts:
+        replaced = Counter[int]()
+        for amount, numbers in payouts:  # each payout covers the refunds that it may have replaced, oldest first
             left = amount.amount if amount.currency == currency else 0
             for number in numbers:
                 part = min(left, owed[number] - replaced[number])
@@ -337,23 +297,26 @@ class Payment(Struct, frozen=True, kw_only=True):
 
     def replaced_by_disputes(self, currency: str) -> Counter[int]:
         """Return the part of `replaced_refunds` that lost disputes paid."""
-        return self.replaced_refunds(currency) - replace(self, disputes={}).replaced_refunds(currency)
+        without_disputes = replace(self, disputes={})
+        return self.replaced_refunds(currency) - without_disputes.replaced_refunds(currency)
 
     def _replaced_by_payment(self) -> Counter[str]:
+        """Return the amounts of `replaced_refunds` by the authorization from which each refund was to be paid."""
         totals = Counter[str]()
         for currency in {refund.amount.currency for refund in self.external_refunds.values()}:
             replaced = self.replaced_refunds(currency)
-            for number, key, share in self.shares():
+            for number, parcel, share in self.shares():
                 if share.state in {"refused", "bounced", "elsewhere"}:
                     part = min(replaced[number], share.amount.amount)
                     replaced[number] -= part
-                    totals[self.receipts[key].authorization] += part
+                    totals[self.receipts[parcel].authorization] += part
         return totals
 
     def _external_refunds_by_payment(self) -> Counter[str]:
         totals = Counter[str]()
         for refund in self.external_refunds.values():
-            totals[refund.payment] += 0 if refund.failed else refund.amount.amount
+            if not refund.failed:
+                totals[refund.payment] += refund.amount.amount
         return totals
 
     def refunded_externally_on(self, reference: str) -> int:
@@ -389,18 +352,27 @@ class Payment(Struct, frozen=True, kw_only=True):
         return captured.amount - approved
 
     def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
-        """Return what each capture can still refund. External refunds use up a prepayment's remainder first."""
-        refunded = self._external_refunds_by_payment() - Counter({self.reference or "": self.prepaid_remainder()})
-        if refunded:
-            refunded -= self._replaced_by_payment()  # `refundable` already deducts the refunds that they replaced
-        captures = {**self.captured, **self.external_captures}
-        refundable = {key: self.refundable(key) for key, item in captures.items() if currency in {"", item.currency}}
-        assigned = [item for item in self.external_refunds.values() if item.capture in refundable and not item.failed]
-        for key, limit in [*((item.capture, item.amount.amount) for item in assigned), *refundable.items()]:
-            reference = self.receipts[key].authorization
-            deducted = min(limit, refundable[key], refunded[reference])
-            refunded[reference] -= deducted
-            refundable[key] -= deducted
+        """Return what each capture can still refund, after the external refunds on its authorization.
+
+        An external refund uses up a prepayment's remainder first, then its own capture if that is known, and then the
+        other captures in order.
+        """
+        prepaid = Counter({self.reference or "": self.prepaid_remainder()})
+        to_deduct = self._external_refunds_by_payment() - prepaid
+        if to_deduct:
+            to_deduct -= self._replaced_by_payment()  # `refundable` already deducts the refunds that they replaced
+        refundable = {}
+        for capture_id, captured in {**self.captured, **self.external_captures}.items():
+            if currency in {"", captured.currency}:
+                refundable[capture_id] = self.refundable(capture_id)
+        paid = [refund for refund in self.external_refunds.values() if not refund.failed]
+        limits = [(refund.capture, refund.amount.amount) for refund in paid if refund.capture in refundable]
+        limits.extend(refundable.items())
+        for capture_id, limit in limits:
+            reference = self.receipts[capture_id].authorization
+            deducted = min(limit, refundable[capture_id], to_deduct[reference])
+            to_deduct[reference] -= deducted
+            refundable[capture_id] -= deducted
         return refundable
 
     def has_open_dispute(self) -> bool:
@@ -456,107 +428,112 @@ class Payment(Struct, frozen=True, kw_only=True):
         return self.remainder() > 0 and not self.void_failed and not self.lapsed
 
 
-def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
-    """Return the state after applying `event`."""
+def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
+    """Return the state after applying `event`. The cases are tried in order, so those of a usual order come first."""
     if edit := surcharge.edit_of(event):
         return _apply_surcharge(payment, edit, event)
     match event:
-        case AuthorizationStarted(ordinal=ordinal):
-            operation = OpenOperation(
-                operation="authorize",
-                key=event.key,
-                ordinal=ordinal,
-                amount=event.amount,
-                token=event.token,
-                started_at=event.at,
-            )
-            return replace(payment, open=operation, authorizations=ordinal, declined=None)
-        case Authorized():
+        # The usual sequence
+        case events.AuthorizationStarted():
+            return _apply_authorization_started(payment, event)
+        case events.Authorized():
             return _apply_authorized(payment, event)
-        case AuthorizationExpiring():
-            return replace(payment, lapsed=True, declined=None)
-        case AuthorizationDeclined(code=code, kind=kind):
-            codes = {**payment.decline_codes, payment.authorizations: code}
-            return replace(payment, open=None, declined=kind, decline_codes=codes)
-        case CaptureStarted():
+        case events.CaptureStarted():
             return _apply_capture_started(payment, event)
-        case Captured():
+        case events.Captured():
             return _apply_captured(payment, event)
-        case ParcelSettled():
+
+        # Authorizations and captures that did not succeed
+        case events.AuthorizationDeclined():
+            codes = {**payment.decline_codes, payment.authorizations: event.code}
+            return replace(payment, open=None, declined=event.kind, decline_codes=codes)
+        case events.AuthorizationExpiring():
+            return replace(payment, lapsed=True, declined=None)
+        case events.CaptureFailed():
+            failed = {**payment.capture_failed, event.fulfillment_id: event.code}
+            return replace(payment, open=None, capture_failed=failed)
+        case events.ParcelSettled():
             failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel != event.fulfillment_id}
             settled = {**payment.settled, event.fulfillment_id: event.amount}
             return replace(payment, settled=settled, capture_failed=failed)
-        case CaptureFailed():
-            failed = {**payment.capture_failed, event.fulfillment_id: event.code}
-            return replace(payment, open=None, capture_failed=failed)
-        case VoidStarted():
+
+        # Voids
+        case events.VoidStarted():
             return _apply_void_started(payment, event)
-        case Voided() | VoidFailed() if payment.open and payment.open.token:  # an unused payment
+        case events.Voided() | events.VoidFailed() if (
+            payment.open and payment.open.token
+        ):  # the void of an unused payment
             return replace(payment, open=None)
-        case Voided():
+        case events.Voided():
             return replace(payment, open=None, voided=_sum(payment.voided, event.amount))
-        case VoidFailed():
+        case events.VoidFailed():
             return replace(payment, open=None, void_failed=event.code)
-        case RefundPromised():
+
+        # Refunds
+        case events.RefundPromised():
             return _apply_refund_promised(payment, event)
-        case RefundStarted():
+        case events.RefundStarted():
             return _apply_refund_started(payment, event)
-        case RefundPending(number=number, fulfillment_id=parcel, reference=reference):
-            accepted = replace(payment, open=None, synced_at=event.at)
-            return _with_share(accepted, number, parcel, state="pending", reference=reference, code="")
-        case Refunded(reference=reference):
-            was_pending = payment.refunds[event.number].shares[event.fulfillment_id].state == "pending"
-            closed = payment if was_pending else replace(payment, open=None)
-            return _update_share(closed, event, state="refunded", reference=reference, code="")
-        case RefundRefused(code=code):
-            return _update_share(replace(payment, open=None), event, state="refused", code=code)
-        case RefundBounced(code=code):
-            return _update_share(payment, event, state="bounced", code=code)
-        case RefundSettled():
+        case events.RefundPending(number=number, fulfillment_id=parcel):
+            payment = replace(payment, open=None, synced_at=event.at)
+            return _with_share(payment, number, parcel, state="pending", reference=event.reference, code="")
+        case events.Refunded(number=number, fulfillment_id=parcel):
+            was_pending = payment.refunds[number].shares[parcel].state == "pending"
+            if not was_pending:  # the operation of a pending refund has already ended, and another may be open
+                payment = replace(payment, open=None)
+            return _with_share(payment, number, parcel, state="refunded", reference=event.reference, code="")
+        case events.RefundRefused():
+            payment = replace(payment, open=None)
+            return _with_share(payment, event.number, event.fulfillment_id, state="refused", code=event.code)
+        case events.RefundBounced():
+            return _with_share(payment, event.number, event.fulfillment_id, state="bounced", code=event.code)
+        case events.RefundSettled():
             return _apply_refund_settled(payment, event)
-        case Disputed(reference=reference, amount=amount):
-            earlier = payment.disputes.get(reference)
-            opened = Dispute(amount=amount)
-            if earlier:
-                opened = replace(opened, appeals=earlier.appeals + 1, unsettled=earlier.unsettled)
-            return replace(payment, disputes={**payment.disputes, reference: opened})
-        case DisputeDecided(reference=reference, lost=lost):
-            dispute = payment.disputes[reference]
-            unsettled = {number for number, _, share in payment.shares() if lost and share.state != "elsewhere"}
-            decided = replace(dispute, lost=lost, refund=event.refund, unsettled=dispute.unsettled | unsettled)
-            return replace(payment, disputes={**payment.disputes, reference: decided})
-        case FraudAlertOpened(reference=reference):
-            alert = FraudAlert(payment=event.payment, kind=event.kind)
-            return replace(payment, fraud_alerts={**payment.fraud_alerts, reference: alert})
-        case FraudAlertClosed(reference=reference):
-            alert = replace(payment.fraud_alerts[reference], outcome=event.outcome)
-            return replace(payment, fraud_alerts={**payment.fraud_alerts, reference: alert})
-        case OperationNotDone():
-            return _apply_not_done(payment)
-        case OutcomeUnknown():
-            return replace(payment, open=replace(payment.open, unknown=True) if payment.open else None)
-        case PaymentSyncRequested(reason=reason, at=at):
-            return replace(payment, sync_requested=True, sync_requests={**payment.sync_requests, reason: at})
-        case PaymentSynced():
+
+        # The sync, and what it found at the provider
+        case events.PaymentSyncRequested():
+            requests = {**payment.sync_requests, event.reason: event.at}
+            return replace(payment, sync_requested=True, sync_requests=requests)
+        case events.PaymentSynced():
             unused = tuple(item for item in event.unused if item not in payment.unused_voided)
             incomplete = payment.open is not None
             return replace(payment, sync_requested=False, sync_incomplete=incomplete, synced_at=event.at, unused=unused)
-        case CapturedExternally():
+        case events.CapturedExternally():
             return _apply_external_capture(payment, event)
-        case VoidedExternally():
+        case events.VoidedExternally():
             return replace(payment, voided=_sum(payment.voided, event.amount), lapsed=True, void_failed=None)
-        case RefundedExternally() | ExternalRefundFailed():
+        case events.RefundedExternally() | events.ExternalRefundFailed():
             return _apply_external_refund(payment, event)
-        case PaymentKeysReserved():
-            return reduce(_reserve_key, event.keys, payment)
+        case events.Disputed():
+            return _apply_disputed(payment, event)
+        case events.DisputeDecided():
+            return _apply_dispute_decided(payment, event)
+        case events.FraudAlertOpened():
+            alert = FraudAlert(payment=event.payment, kind=event.kind)
+            return replace(payment, fraud_alerts={**payment.fraud_alerts, event.reference: alert})
+        case events.FraudAlertClosed():
+            alert = replace(payment.fraud_alerts[event.reference], outcome=event.outcome)
+            return replace(payment, fraud_alerts={**payment.fraud_alerts, event.reference: alert})
+
+        # Operations whose response or record was lost
+        case events.OutcomeUnknown():
+            operation = replace(payment.open, unknown=True) if payment.open else None
+            return replace(payment, open=operation)
+        case events.OperationNotDone():
+            return _apply_not_done(payment)
+        case events.PaymentKeysReserved():
+            for reserved in event.keys:
+                payment = _reserve_key(payment, reserved)
+            return payment
         case _:
             assert_never(event)
 
 
-def _apply_surcharge(payment: Payment, edit: int, event: PaymentEvent) -> Payment:
+def _apply_surcharge(payment: Payment, edit: int, event: events.PaymentEvent) -> Payment:
+    """Apply an event of an edit's payment. Once that is captured, it counts as an external capture."""
     state = surcharge.evolve(payment.surcharges.get(edit), event)
     payment = replace(payment, surcharges={**payment.surcharges, edit: state})
-    if state.status != "captured" or not isinstance(event, Authorized | Captured):
+    if state.status != "captured" or not isinstance(event, events.Authorized | events.Captured):
         return payment
     capture = surcharge.capture_id(order_of_key(event.key), edit)
     return replace(
@@ -566,172 +543,19 @@ def _apply_surcharge(payment: Payment, edit: int, event: PaymentEvent) -> Paymen
     )
 
 
-def _reserve_key(payment: Payment, reserved: ReservedKey) -> Payment:
-    """Advance the counter from which the next key of this kind is built."""
-    parcel, _, ordinal, *tries = reserved.key.split(":")
-    payment = replace(payment, reserved_keys=payment.reserved_keys | {reserved.key})
-    match reserved.operation:
-        case "authorize":
-            return replace(payment, authorizations=max(payment.authorizations, int(ordinal)), declined=None)
-        case "void":
-            return replace(payment, voids=max(payment.voids, int(ordinal)))
-        case "capture":
-            captures = {**payment.captures, parcel: max(payment.captures.get(parcel, 0), int(ordinal))}
-            receipts = dict(payment.receipts)
-            if reserved.capture_id:  # a refund needs the capture's own reference
-                receipts[reserved.capture_id] = replace(receipts[reserved.capture_id], capture=reserved.reference)
-            return replace(payment, captures=captures, receipts=receipts)
-        case "refund":
-            for number, share_parcel, share in list(payment.shares()):
-                if (share_parcel, share.ordinal) == (parcel, int(ordinal)) and share.is_unsent():
-                    payment = _with_share(payment, number, parcel, tries=max(share.tries, int(tries[0])))
-            if refund := payment.external_refunds.get(reserved.reference):
-                payment = replace(
-                    payment,
-                    external_refunds={**payment.external_refunds, reserved.reference: replace(refund, capture=parcel)},
-                    recovered_refunds={**payment.recovered_refunds, reserved.reference: reserved.request_digest},
-                )
-            return replace(payment, refund_runs=max(payment.refund_runs, int(ordinal)))
-
-
-def _apply_void_started(payment: Payment, event: VoidStarted) -> Payment:
-    """Start voiding the remainder or, if there is none, the first unused payment."""
-    operation = OpenOperation(operation="void", key=event.key, ordinal=event.ordinal, started_at=event.at)
-    if payment.unused and payment.remainder() <= 0:
-        target = payment.unused[0]
-        operation = replace(operation, token=target.token, amount=target.amount)
-        payment = replace(payment, unused=payment.unused[1:], unused_voided=(*payment.unused_voided, target))
-    return replace(payment, open=operation, voids=event.ordinal)
-
-
-def _apply_external_refund(payment: Payment, event: RefundedExternally | ExternalRefundFailed) -> Payment:
-    failed = isinstance(event, ExternalRefundFailed)
-    # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
-    in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
-    of_edit = any(item.reference == event.payment for item in payment.surcharges.values())
-    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and not (in_use or of_edit)
-    known = payment.external_refunds.get(event.reference)
-    unsent = known.unsent if known else tuple(number for number, _, share in payment.shares() if share.is_unsent())
-    refund = ExternalRefund(
-        payment=event.payment, amount=event.amount, failed=failed, of_rejected=rejected and not failed, unsent=unsent
-    )
-    return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
-
-
-def _apply_external_capture(payment: Payment, event: CapturedExternally) -> Payment:
-    return replace(
-        payment,
-        external_captures={**payment.external_captures, event.capture_id: event.amount},
-        receipts={**payment.receipts, event.capture_id: Receipt(capture=event.payment, authorization=event.payment)},
-        drawn_externally=payment.drawn_externally + event.from_authorization,
-        void_failed=payment.void_failed if event.from_authorization < payment.remainder() else None,
-    )
-
-
-def _apply_captured(payment: Payment, event: Captured) -> Payment:
-    receipt = Receipt(capture=event.reference, authorization=payment.reference or "")
-    final = payment.one_capture or (payment.open is not None and payment.open.last)
-    return replace(
-        payment,
-        open=None,
-        captured={**payment.captured, event.fulfillment_id: event.amount},
-        receipts={**payment.receipts, event.fulfillment_id: receipt},
-        drawn_on=payment.drawn_on or event.amount.amount > 0,
-        closed_by_capture=payment.closed_by_capture or (final and event.amount.amount > 0),
-    )
-
-
-def _apply_refund_promised(payment: Payment, event: RefundPromised) -> Payment:
-    first = payment.refund_runs + 1
-    shares = {
-        share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)
-        for ordinal, share in enumerate(event.shares, start=first)
-    }
-    automatic = event.by == "payment" and event.reason is RefundReason.NOT_SENT
-    refund = Refund(
-        shares=shares,
-        units=event.units,
-        shipping=event.shipping,
-        automatic=automatic,
-        approved_at=event.at,
-        precedes_captures=not payment.captured,
-        request_digest=event.request_digest,
-    )
-    refunds = {**payment.refunds, event.number: refund}
-    return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))
-
-
-def _apply_refund_started(payment: Payment, event: RefundStarted) -> Payment:
-    share = payment.refunds[event.number].shares[event.fulfillment_id]
+def _apply_authorization_started(payment: Payment, event: events.AuthorizationStarted) -> Payment:
     operation = OpenOperation(
-        operation="refund",
-        key=event.key,
-        ordinal=share.ordinal,
-        amount=event.amount,
-        fulfillment_id=event.fulfillment_id,
-        started_at=event.at,
-    )
-    return _update_share(replace(payment, open=operation), event, tries=share.tries + 1)
-
-
-def _apply_refund_settled(payment: Payment, event: RefundSettled) -> Payment:
-    """Settle a share, and remember the external refunds that staff had issued in its place by then."""
-    settled = _update_share(payment, event, state=event.how)
-    if event.how == "withdrawn":
-        return settled
-    number, currency = event.number, event.amount.currency
-    failed_before = payment.replaced_refunds(currency, failed=True)[number]
-    failed_after = settled.replaced_refunds(currency, failed=True)[number]
-    refund = replace(
-        settled.refunds[number],
-        paid_externally=settled.replaced_refunds(currency)[number],
-        paid_by_disputes=settled.replaced_by_disputes(currency)[number],
-        failed_externally=settled.refunds[number].failed_externally + failed_before - failed_after,
-    )
-    return replace(settled, refunds={**settled.refunds, number: refund})
-
-
-def _update_share(
-    payment: Payment, event: RefundStarted | Refunded | RefundRefused | RefundBounced | RefundSettled, **changes: object
-) -> Payment:
-    return _with_share(payment, event.number, event.fulfillment_id, **changes)
-
-
-def _with_share(payment: Payment, number: int, parcel: str, **changes: object) -> Payment:
-    refund = payment.refunds[number]
-    share = replace(refund.shares[parcel], **changes)
-    refund = replace(refund, shares={**refund.shares, parcel: share})
-    return replace(payment, refunds={**payment.refunds, number: refund})
-
-
-def _apply_not_done(payment: Payment) -> Payment:
-    """Clear the pending operation. A refund gets a new job ordinal because an operator resolved the current job."""
-    closed = replace(payment, open=None)
-    if payment.open is None or payment.open.operation != "refund":
-        return closed
-    number, parcel, _ = payment.share_of(payment.open.ordinal)
-    ordinal = payment.refund_runs + 1
-    return _with_share(replace(closed, refund_runs=ordinal), number, parcel, ordinal=ordinal, tries=0)
-
-
-def _apply_capture_started(payment: Payment, event: CaptureStarted) -> Payment:
-    operation = OpenOperation(
-        operation="capture",
+        operation="authorize",
         key=event.key,
         ordinal=event.ordinal,
         amount=event.amount,
-        fulfillment_id=event.fulfillment_id,
+        token=event.token,
         started_at=event.at,
-        last=event.last,
-        along=event.along,
     )
-    requested = {event.fulfillment_id, *(share.fulfillment_id for share in event.along)}
-    failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel not in requested}
-    captures = {**payment.captures, event.fulfillment_id: event.ordinal}
-    return replace(payment, open=operation, captures=captures, capture_failed=failed)
+    return replace(payment, open=operation, authorizations=event.ordinal, declined=None)
 
 
-def _apply_authorized(payment: Payment, event: Authorized) -> Payment:
+def _apply_authorized(payment: Payment, event: events.Authorized) -> Payment:
     """Apply a new authorization. Any remainder of an earlier one, left by a rejected void, counts as voided."""
     remainder = Money(amount=payment.remainder(), currency=event.amount.currency)
     return replace(
@@ -752,6 +576,195 @@ def _apply_authorized(payment: Payment, event: Authorized) -> Payment:
         expires_at=event.expires_at,
         void_failed=None,
     )
+
+
+def _apply_capture_started(payment: Payment, event: events.CaptureStarted) -> Payment:
+    operation = OpenOperation(
+        operation="capture",
+        key=event.key,
+        ordinal=event.ordinal,
+        amount=event.amount,
+        fulfillment_id=event.fulfillment_id,
+        started_at=event.at,
+        last=event.last,
+        along=event.along,
+    )
+    requested = {event.fulfillment_id, *(share.fulfillment_id for share in event.along)}
+    failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel not in requested}
+    captures = {**payment.captures, event.fulfillment_id: event.ordinal}
+    return replace(payment, open=operation, captures=captures, capture_failed=failed)
+
+
+def _apply_captured(payment: Payment, event: events.Captured) -> Payment:
+    receipt = Receipt(capture=event.reference, authorization=payment.reference or "")
+    is_final = payment.one_capture or (payment.open is not None and payment.open.last)
+    took_money = event.amount.amount > 0
+    return replace(
+        payment,
+        open=None,
+        captured={**payment.captured, event.fulfillment_id: event.amount},
+        receipts={**payment.receipts, event.fulfillment_id: receipt},
+        drawn_on=payment.drawn_on or took_money,
+        closed_by_capture=payment.closed_by_capture or (is_final and took_money),
+    )
+
+
+def _apply_void_started(payment: Payment, event: events.VoidStarted) -> Payment:
+    """Start voiding the remainder or, if there is none, the first unused payment."""
+    operation = OpenOperation(operation="void", key=event.key, ordinal=event.ordinal, started_at=event.at)
+    if payment.unused and payment.remainder() <= 0:
+        target = payment.unused[0]
+        operation = replace(operation, token=target.token, amount=target.amount)
+        payment = replace(payment, unused=payment.unused[1:], unused_voided=(*payment.unused_voided, target))
+    return replace(payment, open=operation, voids=event.ordinal)
+
+
+def _apply_refund_promised(payment: Payment, event: events.RefundPromised) -> Payment:
+    first = payment.refund_runs + 1
+    shares = {
+        share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)
+        for ordinal, share in enumerate(event.shares, start=first)
+    }
+    automatic = event.by == "payment" and event.reason is events.RefundReason.NOT_SENT
+    refund = Refund(
+        shares=shares,
+        units=event.units,
+        shipping=event.shipping,
+        automatic=automatic,
+        approved_at=event.at,
+        precedes_captures=not payment.captured,
+        request_digest=event.request_digest,
+    )
+    refunds = {**payment.refunds, event.number: refund}
+    return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))
+
+
+def _apply_refund_started(payment: Payment, event: events.RefundStarted) -> Payment:
+    share = payment.refunds[event.number].shares[event.fulfillment_id]
+    operation = OpenOperation(
+        operation="refund",
+        key=event.key,
+        ordinal=share.ordinal,
+        amount=event.amount,
+        fulfillment_id=event.fulfillment_id,
+        started_at=event.at,
+    )
+    payment = replace(payment, open=operation)
+    return _with_share(payment, event.number, event.fulfillment_id, tries=share.tries + 1)
+
+
+def _apply_refund_settled(payment: Payment, event: events.RefundSettled) -> Payment:
+    """Settle a share, and remember the external refunds that staff had issued in its place by then."""
+    number = event.number
+    settled = _with_share(payment, number, event.fulfillment_id, state=event.how)
+    if event.how == "withdrawn":
+        return settled
+    currency = event.amount.currency
+    failed_before = payment.replaced_refunds(currency, failed=True)[number]
+    failed_after = settled.replaced_refunds(currency, failed=True)[number]
+    refund = replace(
+        settled.refunds[number],
+        paid_externally=settled.replaced_refunds(currency)[number],
+        paid_by_disputes=settled.replaced_by_disputes(currency)[number],
+        failed_externally=settled.refunds[number].failed_externally + failed_before - failed_after,
+    )
+    return replace(settled, refunds={**settled.refunds, number: refund})
+
+
+def _with_share(payment: Payment, number: int, parcel: str, **changes: object) -> Payment:
+    refund = payment.refunds[number]
+    share = replace(refund.shares[parcel], **changes)
+    refund = replace(refund, shares={**refund.shares, parcel: share})
+    return replace(payment, refunds={**payment.refunds, number: refund})
+
+
+def _apply_external_capture(payment: Payment, event: events.CapturedExternally) -> Payment:
+    leaves_remainder = event.from_authorization < payment.remainder()
+    return replace(
+        payment,
+        external_captures={**payment.external_captures, event.capture_id: event.amount},
+        receipts={**payment.receipts, event.capture_id: Receipt(capture=event.payment, authorization=event.payment)},
+        drawn_externally=payment.drawn_externally + event.from_authorization,
+        void_failed=payment.void_failed if leaves_remainder else None,
+    )
+
+
+def _apply_external_refund(payment: Payment, event: events.RefundedExternally | events.ExternalRefundFailed) -> Payment:
+    """Record an external refund or its failure. See `ExternalRefund` for `of_rejected` and `unsent`."""
+    failed = isinstance(event, events.ExternalRefundFailed)
+    has_rejected_payment = AMOUNT_MISMATCH in payment.decline_codes.values()
+    # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
+    credit_in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
+    of_edit = any(item.reference == event.payment for item in payment.surcharges.values())
+    of_rejected = has_rejected_payment and not (credit_in_use or of_edit or failed)
+    if known := payment.external_refunds.get(event.reference):
+        unsent = known.unsent
+    else:
+        unsent = tuple(number for number, _, share in payment.shares() if share.is_unsent())
+    refund = ExternalRefund(
+        payment=event.payment, amount=event.amount, failed=failed, of_rejected=of_rejected, unsent=unsent
+    )
+    return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
+
+
+def _apply_disputed(payment: Payment, event: events.Disputed) -> Payment:
+    """Open a dispute, or reopen it for an appeal."""
+    dispute = Dispute(amount=event.amount)
+    if earlier := payment.disputes.get(event.reference):
+        dispute = replace(dispute, appeals=earlier.appeals + 1, unsettled=earlier.unsettled)
+    return replace(payment, disputes={**payment.disputes, event.reference: dispute})
+
+
+def _apply_dispute_decided(payment: Payment, event: events.DisputeDecided) -> Payment:
+    dispute = payment.disputes[event.reference]
+    unsettled = dispute.unsettled
+    if event.lost:
+        unsettled |= {number for number, _, share in payment.shares() if share.state != "elsewhere"}
+    decided = replace(dispute, lost=event.lost, refund=event.refund, unsettled=unsettled)
+    return replace(payment, disputes={**payment.disputes, event.reference: decided})
+
+
+def _apply_not_done(payment: Payment) -> Payment:
+    """Clear the pending operation. A refund gets a new job ordinal because an operator resolved the current job."""
+    closed = replace(payment, open=None)
+    if payment.open is None or payment.open.operation != "refund":
+        return closed
+    number, parcel, _ = payment.share_of(payment.open.ordinal)
+    ordinal = payment.refund_runs + 1
+    return _with_share(replace(closed, refund_runs=ordinal), number, parcel, ordinal=ordinal, tries=0)
+
+
+def _reserve_key(payment: Payment, reserved: events.ReservedKey) -> Payment:
+    """Advance the counter from which the next key of this kind is built.
+
+    A key has the form `ID:KIND:ORDINAL`. That of a refund also ends with the number of the attempt.
+    """
+    parcel, _, ordinal_text, *tries = reserved.key.split(":")
+    ordinal = int(ordinal_text)
+    payment = replace(payment, reserved_keys=payment.reserved_keys | {reserved.key})
+    match reserved.operation:
+        case "authorize":
+            return replace(payment, authorizations=max(payment.authorizations, ordinal), declined=None)
+        case "void":
+            return replace(payment, voids=max(payment.voids, ordinal))
+        case "capture":
+            captures = {**payment.captures, parcel: max(payment.captures.get(parcel, 0), ordinal)}
+            receipts = dict(payment.receipts)
+            if reserved.capture_id:  # a refund needs the capture's own reference
+                receipts[reserved.capture_id] = replace(receipts[reserved.capture_id], capture=reserved.reference)
+            return replace(payment, captures=captures, receipts=receipts)
+        case "refund":
+            for number, share_parcel, share in list(payment.shares()):
+                has_this_key = share_parcel == parcel and share.ordinal == ordinal
+                if has_this_key and share.is_unsent():
+                    payment = _with_share(payment, number, parcel, tries=max(share.tries, int(tries[0])))
+            if refund := payment.external_refunds.get(reserved.reference):
+                payment = replace(
+                    payment,
+                    external_refunds={**payment.external_refunds, reserved.reference: replace(refund, capture=parcel)},
+                    recovered_refunds={**payment.recovered_refunds, reserved.reference: reserved.request_digest},
+                )
+            return replace(payment, refund_runs=max(payment.refund_runs, ordinal))
 
 
 def _sum(total: Money | None, amount: Money) -> Money:

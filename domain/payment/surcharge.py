@@ -57,7 +57,10 @@ def edit_of(event: object) -> int:
 
 def edit_of_key(key: str) -> int:
     """Return the number of the edit for whose payment an idempotency key is, or 0 for any other key."""
-    return int(key.partition(_MARK)[2].partition(":")[0]) if _MARK in key else 0
+    if _MARK not in key:
+        return 0
+    after_mark = key.partition(_MARK)[2]
+    return int(after_mark.partition(":")[0])
 
 
 def capture_id(order_id: str, edit: int) -> str:
