@@ -46,17 +46,7 @@ from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.concurrency.randomness import default_rng
-from orderwright.domain.errors import (
-    BreakerOpen,
-    CommandRefused,
-    ConditionFailed,
-    InsufficientFunds,
-    KeyExpired,
-    OutcomeUnknown,
-    RateLimited,
-    StoreUnavailable,
-    Unavailable,
-)
+from orderwright.domain import errors
 from orderwright.domain.process.core.jobs import Job
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, jobs_calling
 
@@ -137,7 +127,7 @@ class SharedBreakers:
             if self._store_unavailable:
                 self._store_unavailable = False
                 log.info("circuit breaker state is synchronized again")
-        except StoreUnavailable as error:
+        except errors.StoreUnavailable as error:
             if not self._store_unavailable:
                 self._store_unavailable = True
                 log.warning("database unavailable; circuit breakers are using local state", reason=error.reason)
@@ -175,7 +165,7 @@ class SharedBreakers:
     def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of a call. Errors are only logged, so that the call's response is never lost."""
         local = self._local_state(dependency)
-        if local is None or isinstance(error, BreakerOpen):
+        if local is None or isinstance(error, errors.BreakerOpen):
             return
         try:
             self._report(local, job, error, elapsed_s)
@@ -217,7 +207,7 @@ class SharedBreakers:
         tripped = local.record_call(job, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
             run_blocking(lambda: self._trip(local, tripped))
-        elif isinstance(error, Unavailable) and (since := local.take_outage_start()) is not None:
+        elif isinstance(error, errors.Unavailable) and (since := local.take_outage_start()) is not None:
             run_blocking(lambda: self._restore_attempts(local, since))
 
     # --- Writing shared state ---
@@ -253,7 +243,7 @@ class SharedBreakers:
         with local.update_lock:
             if permit is not None:
                 self._apply_shared(local, ReturnGrants(permits=frozenset({permit})))
-            if isinstance(error, RateLimited):
+            if isinstance(error, errors.RateLimited):
                 rate = self._normal_rate(local)
                 self._apply_shared(
                     local, Pause(seconds=error.retry_after_s, why=_describe_error(error), normal_rate=rate)
@@ -280,7 +270,7 @@ class SharedBreakers:
                 self._reload()
                 return False
             after = replace(after, version=after.version + 1)
-        except StoreUnavailable as error:
+        except errors.StoreUnavailable as error:
             self._urgent, unsaved = True, history
             log.warning("breaker changed for this process only", dependency=after.dependency, reason=error.reason)
         self._update_local(local, after, self._clock(), unsaved=unsaved)
@@ -299,7 +289,7 @@ class SharedBreakers:
             return 0.0
         try:
             return self._store.normal_rate(local.breaker.dependency, slot_s=SLOT_S)
-        except StoreUnavailable as error:
+        except errors.StoreUnavailable as error:
             log.warning("failed to read normal call rate", dependency=local.breaker.dependency, reason=error.reason)
             return 0.0
 
@@ -371,7 +361,7 @@ class SharedBreakers:
             return
         try:
             self._store.add_call_counts(calls, slot_s=SLOT_S)
-        except StoreUnavailable:
+        except errors.StoreUnavailable:
             for name, slots in successes.items():
                 self._local_states[name].restore_success_counts(slots)
             raise
@@ -387,7 +377,7 @@ class SharedBreakers:
 
 def _is_failure(error: Exception | None) -> bool:
     """Return whether the service failed. A rejection or an expired idempotency key is a valid response."""
-    return error is not None and not isinstance(error, (CommandRefused, KeyExpired))
+    return error is not None and not isinstance(error, (errors.CommandRefused, errors.KeyExpired))
 
 
 def _is_inconclusive(error: Exception | None) -> bool:
@@ -395,8 +385,8 @@ def _is_inconclusive(error: Exception | None) -> bool:
 
     Treating an unconfirmed email as an outage would reset the job's attempt count and send more copies of the email.
     """
-    return isinstance(error, (RateLimited, InsufficientFunds, ConditionFailed)) or (
-        isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
+    return isinstance(error, (errors.RateLimited, errors.InsufficientFunds, errors.ConditionFailed)) or (
+        isinstance(error, errors.OutcomeUnknown) and (error.remembered or error.may_duplicate)
     )
 
 

@@ -7,19 +7,8 @@ from msgspec.structs import replace
 from orderwright.application.conformance.check import Check
 from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient, Unavailable
-from orderwright.domain.outside import (
-    NOT_OFFERED,
-    BuyLabel,
-    HandOverParcel,
-    LabelBought,
-    LabelRefunded,
-    ParcelAccepted,
-    ParcelStatus,
-    RefundLabel,
-    Refused,
-    TrackParcel,
-)
 from orderwright.domain.shipping import ParcelItem
 
 _FILE_SIGNATURES = {
@@ -30,12 +19,12 @@ _FILE_SIGNATURES = {
 }
 
 
-def _label_request(runner: CheckRunner) -> BuyLabel:
+def _label_request(runner: CheckRunner) -> outside.BuyLabel:
     parcel = f"{runner.new_order_id()}+1"
     item = ParcelItem(
         line=1, sku=runner.sku, description="Test item", quantity=3, value=runner.money(3000), weight_g=450
     )
-    return BuyLabel(
+    return outside.BuyLabel(
         key=f"{parcel}:label:1",
         fulfillment_id=parcel,
         warehouse=runner.warehouse,
@@ -46,21 +35,21 @@ def _label_request(runner: CheckRunner) -> BuyLabel:
 
 
 def _buy_label(runner: CheckRunner) -> str:
-    return runner.expect(_label_request(runner), LabelBought).tracking
+    return runner.expect(_label_request(runner), outside.LabelBought).tracking
 
 
-def _refund_request(runner: CheckRunner, tracking: str) -> RefundLabel:
-    return RefundLabel(key=f"{runner.new_order_id()}+1:label-refund:1", tracking=tracking)
+def _refund_request(runner: CheckRunner, tracking: str) -> outside.RefundLabel:
+    return outside.RefundLabel(key=f"{runner.new_order_id()}+1:label-refund:1", tracking=tracking)
 
 
-def _handover_request(runner: CheckRunner, tracking: str) -> HandOverParcel:
+def _handover_request(runner: CheckRunner, tracking: str) -> outside.HandOverParcel:
     if not runner.hands_over:
         raise CheckSkipped("warehouse_service is set, so Orderwright does not hand parcels over to the carrier")
-    return HandOverParcel(key=f"{runner.new_order_id()}+1:scan:1", tracking=tracking)
+    return outside.HandOverParcel(key=f"{runner.new_order_id()}+1:scan:1", tracking=tracking)
 
 
 def _check_purchase(runner: CheckRunner) -> None:
-    document = runner.expect(_label_request(runner), LabelBought).document
+    document = runner.expect(_label_request(runner), outside.LabelBought).document
     if document and _FILE_SIGNATURES[document.media_type] not in document.content[:1024]:
         raise CheckFailed(f"a label file of type {document.media_type}", "a file in another format")
 
@@ -68,9 +57,9 @@ def _check_purchase(runner: CheckRunner) -> None:
 def _check_return_label(runner: CheckRunner) -> None:
     request = replace(_label_request(runner), is_return=True)
     first = runner.send(request)
-    if first == Refused(code=NOT_OFFERED):
+    if first == outside.Refused(code=outside.NOT_OFFERED):
         raise CheckSkipped("the carrier does not offer return labels")
-    if not isinstance(first, LabelBought):
+    if not isinstance(first, outside.LabelBought):
         raise CheckFailed("bought", first)
     runner.expect_same(request, first)
     runner.expect_known(request, first)
@@ -84,42 +73,42 @@ def _check_unique_tracking(runner: CheckRunner) -> None:
 
 def _check_key_reuse(runner: CheckRunner) -> None:
     request = _label_request(runner)
-    runner.expect(request, LabelBought)
+    runner.expect(request, outside.LabelBought)
     runner.expect_key_conflict(replace(request, units=4))
 
 
 def _check_refund(runner: CheckRunner) -> None:
     request = _refund_request(runner, _buy_label(runner))
-    runner.expect_same(request, runner.expect(request, LabelRefunded))
+    runner.expect_same(request, runner.expect(request, outside.LabelRefunded))
 
 
 def _check_tracking(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    runner.expect(_handover_request(runner, tracking), ParcelAccepted)
-    runner.expect(TrackParcel(tracking=tracking), ParcelStatus)
+    runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
+    runner.expect(outside.TrackParcel(tracking=tracking), outside.ParcelStatus)
 
 
 def _check_duplicate_handover(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    first = runner.expect(_handover_request(runner, tracking), ParcelAccepted)
+    first = runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
     runner.expect_same(_handover_request(runner, tracking), first)
 
 
 def _check_handover_after_refund(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    runner.expect(_refund_request(runner, tracking), LabelRefunded)
+    runner.expect(_refund_request(runner, tracking), outside.LabelRefunded)
     runner.expect_refused(_handover_request(runner, tracking), "the label was refunded")
 
 
 def _check_refund_after_handover(runner: CheckRunner) -> None:
     tracking = _buy_label(runner)
-    runner.expect(_handover_request(runner, tracking), ParcelAccepted)
+    runner.expect(_handover_request(runner, tracking), outside.ParcelAccepted)
     runner.expect_refused(_refund_request(runner, tracking), "the parcel has shipped")
 
 
 def _check_unknown_parcel(runner: CheckRunner) -> None:
     try:
-        status = runner.service.call(TrackParcel(tracking=runner.new_order_id()), inquire_first=False)
+        status = runner.service.call(outside.TrackParcel(tracking=runner.new_order_id()), inquire_first=False)
     except Unavailable:
         raise
     except (Poison, Transient):
@@ -127,7 +116,7 @@ def _check_unknown_parcel(runner: CheckRunner) -> None:
     raise CheckFailed("an error, because the tracking number does not exist", status)
 
 
-def allowed_rates_check(unmatched_rates: Callable[[BuyLabel], tuple[list[str], list[str]]]) -> Check:
+def allowed_rates_check(unmatched_rates: Callable[[outside.BuyLabel], tuple[list[str], list[str]]]) -> Check:
     """Build the check for a carrier that chooses among allowed rates.
 
     An unmatched entry does not fail the check, because its service may exist only on other routes.

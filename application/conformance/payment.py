@@ -9,44 +9,36 @@ from orderwright.application.conformance.check import Check
 from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
 from orderwright.application.conformance.formatting import describe
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.domain import outside
 from orderwright.domain.errors import Transient, Unavailable
-from orderwright.domain.outside import (
-    Answer,
-    AuthorizePayment,
-    CapturePayment,
-    PaymentAuthorized,
-    PaymentCaptured,
-    PaymentDeclined,
-    PaymentRefunded,
-    PaymentVoided,
-    Pending,
-    RefundPayment,
-    VoidPayment,
-)
 
 CONCURRENT_REQUESTS = 8
 
 
-def _authorize_request(runner: CheckRunner, amount: int = 1000) -> AuthorizePayment:
+def _authorize_request(runner: CheckRunner, amount: int = 1000) -> outside.AuthorizePayment:
     order = runner.new_order_id()
-    return AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=runner.token)
+    return outside.AuthorizePayment(
+        key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=runner.token
+    )
 
 
-def _authorize(runner: CheckRunner, amount: int = 1000) -> PaymentAuthorized:
-    return runner.expect(_authorize_request(runner, amount), PaymentAuthorized)
+def _authorize(runner: CheckRunner, amount: int = 1000) -> outside.PaymentAuthorized:
+    return runner.expect(_authorize_request(runner, amount), outside.PaymentAuthorized)
 
 
-def _capture_request(runner: CheckRunner, authorization: PaymentAuthorized, amount: int) -> CapturePayment:
-    return CapturePayment(
+def _capture_request(
+    runner: CheckRunner, authorization: outside.PaymentAuthorized, amount: int
+) -> outside.CapturePayment:
+    return outside.CapturePayment(
         key=f"{runner.new_order_id()}+1:capture:1", authorization=authorization.reference, amount=runner.money(amount)
     )
 
 
-def _void_request(runner: CheckRunner, authorization: PaymentAuthorized) -> VoidPayment:
-    return VoidPayment(key=f"{runner.new_order_id()}:void:1", authorization=authorization.reference)
+def _void_request(runner: CheckRunner, authorization: outside.PaymentAuthorized) -> outside.VoidPayment:
+    return outside.VoidPayment(key=f"{runner.new_order_id()}:void:1", authorization=authorization.reference)
 
 
-def _is_single_capture(runner: CheckRunner, authorization: PaymentAuthorized) -> bool:
+def _is_single_capture(runner: CheckRunner, authorization: outside.PaymentAuthorized) -> bool:
     """Return whether the first capture releases the rest of the authorization."""
     return runner.one_capture or authorization.one_capture
 
@@ -55,13 +47,13 @@ def _authorize_and_capture(runner: CheckRunner) -> tuple[str, str]:
     """Authorize and capture a payment, and return both references."""
     authorization = _authorize(runner)
     return authorization.reference, runner.expect(
-        _capture_request(runner, authorization, 1000), PaymentCaptured
+        _capture_request(runner, authorization, 1000), outside.PaymentCaptured
     ).reference
 
 
-def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int) -> RefundPayment:
+def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int) -> outside.RefundPayment:
     authorization, capture = captured
-    return RefundPayment(
+    return outside.RefundPayment(
         key=f"{runner.new_order_id()}+1:refund:1:1",
         authorization=authorization,
         capture=capture,
@@ -85,14 +77,16 @@ def _check_decline(runner: CheckRunner) -> None:
     if not runner.declined:
         raise CheckSkipped("pass --declined TOKEN with a payment token that the gateway declines")
     order = runner.new_order_id()
-    request = AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(1000), token=runner.declined)
-    runner.expect_same(request, runner.expect(request, PaymentDeclined))
+    request = outside.AuthorizePayment(
+        key=f"{order}:auth:1", order_id=order, amount=runner.money(1000), token=runner.declined
+    )
+    runner.expect_same(request, runner.expect(request, outside.PaymentDeclined))
 
 
 def _check_idempotent_capture(runner: CheckRunner) -> None:
     """Repeat a capture of over half the authorization, so that a duplicate cannot succeed unnoticed."""
     request = _capture_request(runner, _authorize(runner, 1000), 600)
-    captured = runner.expect(request, PaymentCaptured)
+    captured = runner.expect(request, outside.PaymentCaptured)
     if captured.amount != request.amount:
         raise CheckFailed(f"the requested amount, 600 {runner.currency} (minor units)", captured)
     for _ in range(2):
@@ -103,7 +97,7 @@ def _check_concurrent_captures(runner: CheckRunner) -> None:
     """Send one capture concurrently. Transient errors are allowed: some gateways ask duplicates to retry later."""
     request = _capture_request(runner, _authorize(runner, 1000), 600)
 
-    def send(_: int) -> Answer | None:
+    def send(_: int) -> outside.Answer | None:
         try:
             return runner.service.call(request, inquire_first=False)
         except Unavailable:
@@ -113,41 +107,41 @@ def _check_concurrent_captures(runner: CheckRunner) -> None:
 
     with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:
         responses = list(pool.map(send, range(CONCURRENT_REQUESTS)))
-    captured = runner.expect(request, PaymentCaptured)
+    captured = runner.expect(request, outside.PaymentCaptured)
     for response in responses:
-        if response is not None and not isinstance(response, Pending) and response != captured:
+        if response is not None and not isinstance(response, outside.Pending) and response != captured:
             raise CheckFailed(f"the same response to every request, {describe(captured)}", response)
 
 
 def _check_partial_captures(runner: CheckRunner) -> None:
     authorization = _authorize(runner, 1000)
-    runner.expect(_capture_request(runner, authorization, 600), PaymentCaptured)
+    runner.expect(_capture_request(runner, authorization, 600), outside.PaymentCaptured)
     runner.expect_refused(_capture_request(runner, authorization, 401), "the amount exceeds the uncaptured balance")
     remainder = _capture_request(runner, authorization, 400)
     if _is_single_capture(runner, authorization):
         runner.expect_refused(remainder, "the first capture releases the remainder (one_capture)")
     else:
-        runner.expect(remainder, PaymentCaptured)
+        runner.expect(remainder, outside.PaymentCaptured)
 
 
 def _check_void(runner: CheckRunner) -> None:
     authorization = _authorize(runner, 1000)
     if not _is_single_capture(runner, authorization):
-        runner.expect(_capture_request(runner, authorization, 300), PaymentCaptured)
+        runner.expect(_capture_request(runner, authorization, 300), outside.PaymentCaptured)
     request = _void_request(runner, authorization)
-    runner.expect_same(request, runner.expect(request, PaymentVoided))
+    runner.expect_same(request, runner.expect(request, outside.PaymentVoided))
     runner.expect_refused(_capture_request(runner, authorization, 100), "the authorization was voided")
 
 
 def _check_void_after_full_capture(runner: CheckRunner) -> None:
     authorization = _authorize(runner, 1000)
-    runner.expect(_capture_request(runner, authorization, 1000), PaymentCaptured)
+    runner.expect(_capture_request(runner, authorization, 1000), outside.PaymentCaptured)
     runner.expect_refused(_void_request(runner, authorization), "the authorization was fully captured")
 
 
 def _check_idempotent_refund(runner: CheckRunner) -> None:
     request = _refund_request(runner, _authorize_and_capture(runner), 600)
-    refunded = runner.expect(request, PaymentRefunded)
+    refunded = runner.expect(request, outside.PaymentRefunded)
     if refunded.amount != request.amount:
         raise CheckFailed(f"the requested amount, 600 {runner.currency} (minor units)", refunded)
     for _ in range(2):
@@ -156,20 +150,20 @@ def _check_idempotent_refund(runner: CheckRunner) -> None:
 
 def _check_refund_limit(runner: CheckRunner) -> None:
     captured = _authorize_and_capture(runner)
-    runner.expect(_refund_request(runner, captured, 600), PaymentRefunded)
+    runner.expect(_refund_request(runner, captured, 600), outside.PaymentRefunded)
     runner.expect_refused(_refund_request(runner, captured, 401), "the amount exceeds the unrefunded balance")
-    runner.expect(_refund_request(runner, captured, 400), PaymentRefunded)
+    runner.expect(_refund_request(runner, captured, 400), outside.PaymentRefunded)
 
 
 def _check_key_reuse(runner: CheckRunner) -> None:
     """Reuse a key with an amount that the balance covers; a rejection for lack of funds would hide the conflict."""
     refund = _refund_request(runner, _authorize_and_capture(runner), 500)
-    runner.expect(refund, PaymentRefunded)
+    runner.expect(refund, outside.PaymentRefunded)
     runner.expect_key_conflict(replace(refund, amount=runner.money(400)))
     authorization = _authorize(runner)
     if not _is_single_capture(runner, authorization):
         capture = _capture_request(runner, authorization, 500)
-        runner.expect(capture, PaymentCaptured)
+        runner.expect(capture, outside.PaymentCaptured)
         runner.expect_key_conflict(replace(capture, amount=runner.money(400)))
 
 

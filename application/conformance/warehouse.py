@@ -10,21 +10,13 @@ from msgspec.structs import replace
 from orderwright.application.conformance.check import Check
 from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner
-from orderwright.domain.outside import (
-    FollowPick,
-    PickAccepted,
-    PickParcel,
-    PickStatus,
-    PickStoodDown,
-    Refused,
-    StandDownPick,
-)
+from orderwright.domain import outside
 from orderwright.domain.values import Units
 
 
-def _pick_request(runner: CheckRunner) -> PickParcel:
+def _pick_request(runner: CheckRunner) -> outside.PickParcel:
     order = runner.new_order_id()
-    return PickParcel(
+    return outside.PickParcel(
         key=f"{order}+1:pick:1",
         fulfillment_id=f"{order}+1",
         warehouse=runner.warehouse,
@@ -38,11 +30,11 @@ def _pick_request(runner: CheckRunner) -> PickParcel:
 
 
 def _create_pick(runner: CheckRunner) -> str:
-    return runner.expect(_pick_request(runner), PickAccepted).reference
+    return runner.expect(_pick_request(runner), outside.PickAccepted).reference
 
 
-def _cancel_request(runner: CheckRunner, reference: str) -> StandDownPick:
-    return StandDownPick(key=f"{runner.new_order_id()}+1:stand-down:1", reference=reference)
+def _cancel_request(runner: CheckRunner, reference: str) -> outside.StandDownPick:
+    return outside.StandDownPick(key=f"{runner.new_order_id()}+1:stand-down:1", reference=reference)
 
 
 def _check_pick(runner: CheckRunner) -> None:
@@ -51,24 +43,24 @@ def _check_pick(runner: CheckRunner) -> None:
 
 def _check_key_reuse(runner: CheckRunner) -> None:
     request = _pick_request(runner)
-    runner.expect(request, PickAccepted)
+    runner.expect(request, outside.PickAccepted)
     runner.expect_key_conflict(replace(request, units=(Units(line=1, sku=runner.sku, quantity=2),)))
 
 
 def _check_status(runner: CheckRunner) -> None:
-    runner.expect(FollowPick(reference=_create_pick(runner)), PickStatus)
+    runner.expect(outside.FollowPick(reference=_create_pick(runner)), outside.PickStatus)
 
 
 def _check_cancellation(runner: CheckRunner) -> None:
     reference = _create_pick(runner)
     request = _cancel_request(runner, reference)
     response = runner.send(request)
-    if isinstance(response, PickStoodDown):
+    if isinstance(response, outside.PickStoodDown):
         runner.expect_same(request, response)
         return
-    if not isinstance(response, Refused):
+    if not isinstance(response, outside.Refused):
         raise CheckFailed("stood_down, or refused if the parcel has shipped", response)
-    status = runner.expect(FollowPick(reference=reference), PickStatus)
+    status = runner.expect(outside.FollowPick(reference=reference), outside.PickStatus)
     if status.status == "picking":
         raise CheckFailed("stood_down, because the parcel has not shipped", response)
 

@@ -19,20 +19,7 @@ from pathlib import PurePath
 from traceback import walk_tb
 from typing import Protocol
 
-from orderwright.domain.errors import (
-    BreakerOpen,
-    CommandRefused,
-    Incident,
-    InsufficientFunds,
-    KeyExpired,
-    OrderwrightError,
-    OutcomeUnknown,
-    Poison,
-    RateLimited,
-    StepPaused,
-    Transient,
-    Unavailable,
-)
+from orderwright.domain import errors
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -131,17 +118,17 @@ class RetryDecider:
 
     def decide(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
         """Return when to retry the job, or `GiveUp` if it needs an operator."""
-        if isinstance(error, (Poison, CommandRefused)):
-            return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
-        if isinstance(error, (BreakerOpen, InsufficientFunds, RateLimited, StepPaused)):
+        if isinstance(error, (errors.Poison, errors.CommandRefused)):
+            return GiveUp(reason=_describe(error), unknown=isinstance(error, (errors.KeyExpired, errors.Incident)))
+        if isinstance(error, (errors.BreakerOpen, errors.InsufficientFunds, errors.RateLimited, errors.StepPaused)):
             return self._postpone(error, job)
-        if isinstance(error, OutcomeUnknown) and error.may_duplicate:
+        if isinstance(error, errors.OutcomeUnknown) and error.may_duplicate:
             return self._repeat_once(error, job, now)
         dependency = dependency_of(job)
         is_outlier = (dependency, job.key.order_id) in self.outliers
-        remembered = isinstance(error, OutcomeUnknown) and error.remembered
+        remembered = isinstance(error, errors.OutcomeUnknown) and error.remembered
         during_outage = dependency in self.unhealthy and not is_outlier and not remembered
-        exempt = isinstance(error, Unavailable) or during_outage
+        exempt = isinstance(error, errors.Unavailable) or during_outage
         if not exempt and self.retries.of(job.key.step).is_exhausted(job, now):
             return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
         return self._retry(error, job, counts=not exempt)
@@ -153,18 +140,20 @@ class RetryDecider:
         reason = f"workers crashed while processing this job, {job.crashes} times in a row"
         return GiveUp(reason=reason, unknown=job.key.step in DEPENDENCY)
 
-    def _repeat_once(self, error: OutcomeUnknown, job: Job, now: datetime) -> Retry | GiveUp:
+    def _repeat_once(self, error: errors.OutcomeUnknown, job: Job, now: datetime) -> Retry | GiveUp:
         """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""
         policy = self.retries.of(job.key.step)
         if job.attempts > 1 or policy.is_exhausted(job, now):
             return GiveUp(reason=_describe(error), unknown=True)
         return Retry(due_in=policy.wait(1, self.random), keep_attempt=True, unknown=True, reason=_describe(error))
 
-    def _postpone(self, error: BreakerOpen | InsufficientFunds | RateLimited | StepPaused, job: Job) -> Retry:
+    def _postpone(
+        self, error: errors.BreakerOpen | errors.InsufficientFunds | errors.RateLimited | errors.StepPaused, job: Job
+    ) -> Retry:
         """Delay the job without counting an attempt: nothing was executed, and the cause is not specific to it."""
-        if isinstance(error, BreakerOpen):
+        if isinstance(error, errors.BreakerOpen):
             wait, parked_on = timedelta(0), error.dependency
-        elif isinstance(error, StepPaused):
+        elif isinstance(error, errors.StepPaused):
             wait, parked_on = timedelta(0), ""
         else:
             wait, parked_on = self.retries.of(job.key.step).wait(1, self.random, error.retry_after_s), ""
@@ -172,7 +161,7 @@ class RetryDecider:
 
     def _retry(self, error: Exception, job: Job, *, counts: bool) -> Retry:
         policy, dependency = self.retries.of(job.key.step), dependency_of(job)
-        attempts = min(job.attempts, 4) if isinstance(error, Unavailable) else job.attempts
+        attempts = min(job.attempts, 4) if isinstance(error, errors.Unavailable) else job.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
         if dependency and dependency not in self.unhealthy and not self.may_retry(dependency):
             counts = False
@@ -197,11 +186,11 @@ def _origin(error: Exception) -> str:
 
 def _may_have_happened(error: Exception) -> bool:
     """Return whether the service may have executed the request. Assume so for unexpected errors."""
-    return isinstance(error, OutcomeUnknown) or not isinstance(error, Transient)
+    return isinstance(error, errors.OutcomeUnknown) or not isinstance(error, errors.Transient)
 
 
 def _describe(error: Exception) -> str:
     """Format an error as bounded, printable text that is safe to log and store."""
-    origin = "" if isinstance(error, OrderwrightError) else _origin(error)
+    origin = "" if isinstance(error, errors.OrderwrightError) else _origin(error)
     text = f"{type(error).__name__}: {error}"[: REASON_LIMIT - len(origin)] + origin
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

@@ -9,19 +9,11 @@ from orderwright.application.engine.stock_cache import EVENTS_PER_READ, STREAMS_
 from orderwright.application.ports.store import StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
+from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.stock import (
-    Ledger,
-    Stock,
-    StockAdjusted,
-    StockReceived,
-    StockShipped,
-    StockTransferred,
-    movements,
-)
 from orderwright.domain.streams import stock_stream, warehouse_and_sku
 
-_MOVEMENTS = (StockReceived, StockShipped, StockAdjusted, StockTransferred)
+_MOVEMENTS = (stocks.StockReceived, stocks.StockShipped, stocks.StockAdjusted, stocks.StockTransferred)
 
 
 class StockMovementRow(NamedTuple):
@@ -52,13 +44,13 @@ def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow
         if recorded.stream not in ledgers or recorded.version > ledgers[recorded.stream].version:
             continue  # newer than the levels
         row, event, is_later = totals[recorded.stream], recorded.event, recorded.recorded_at > end
-        for kind, change in movements(event).items():
+        for kind, change in stocks.movements(event).items():
             row["opening"] -= change
             row["closing" if is_later else kind] += -change if is_later or kind == "shipped" else change
-        if is_later and isinstance(event, StockTransferred):
+        if is_later and isinstance(event, stocks.StockTransferred):
             destination = stock_stream(event.destination, warehouse_and_sku(recorded.stream)[1])
             totals[destination]["in_transit"] -= event.quantity
-        elif is_later and isinstance(event, StockReceived):
+        elif is_later and isinstance(event, stocks.StockReceived):
             row["in_transit"] += event.transferred
     zeros = {stream for stream, row in totals.items() if not any(row.values())}
     for stream in sorted(totals.keys() - zeros.difference(store.stock.moved_by(zeros, end))):
@@ -66,11 +58,11 @@ def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow
         yield StockMovementRow(warehouse, decode_id(sku), **totals[stream])
 
 
-def _current_ledgers(store: StockStore) -> dict[str, Ledger]:
+def _current_ledgers(store: StockStore) -> dict[str, stocks.Ledger]:
     """Return all stock as of one instant, so that both warehouses of a transfer agree."""
     snapshots = store.snapshots(list(store.versions()))
     versions = store.versions()  # read after the snapshots, so that no snapshot is newer
-    ledgers = {stream: Ledger(*snapshots.get(stream, (None, 0))) for stream in versions}
+    ledgers = {stream: stocks.Ledger(*snapshots.get(stream, (None, 0))) for stream in versions}
     streams = list(versions)
     for first in range(0, len(streams), STREAMS_PER_READ):
         behind = streams[first : first + STREAMS_PER_READ]
@@ -83,6 +75,6 @@ def _current_ledgers(store: StockStore) -> dict[str, Ledger]:
     return ledgers
 
 
-def _levels(stock: Stock) -> Counter[str]:
+def _levels(stock: stocks.Stock) -> Counter[str]:
     in_transit = sum(item.outstanding for item in stock.incoming.values() if item.origin)
     return Counter(opening=stock.on_hand, closing=stock.on_hand, in_transit=in_transit)

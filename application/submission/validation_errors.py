@@ -15,19 +15,7 @@ from unicodedata import category
 
 from pydantic import ValidationError
 
-from orderwright.application.submission.schema import (
-    EMAIL_PATTERN,
-    LABEL_PATTERN,
-    LANGUAGE_PATTERN,
-    TEXT_PATTERN,
-    TOKEN_PATTERN,
-    Fee,
-    Line,
-    OrderSubmission,
-    Payment,
-    Settled,
-    ShipTo,
-)
+from orderwright.application.submission import schema
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 
@@ -37,13 +25,13 @@ MAX_INSPECTED = 1_000
 CARD_DATA = "card data is not accepted: remove it and send only the payment gateway's token as payment.token"
 
 _KNOWN_FIELDS = {
-    (): tuple(OrderSubmission.model_fields),
-    ("lines",): tuple(Line.model_fields),
-    ("ship_to",): tuple(ShipTo.model_fields),
-    ("bill_to",): tuple(ShipTo.model_fields),
-    ("payment",): tuple(Payment.model_fields),
-    ("fees",): tuple(Fee.model_fields),
-    ("settled",): tuple(Settled.model_fields),
+    (): tuple(schema.OrderSubmission.model_fields),
+    ("lines",): tuple(schema.Line.model_fields),
+    ("ship_to",): tuple(schema.ShipTo.model_fields),
+    ("bill_to",): tuple(schema.ShipTo.model_fields),
+    ("payment",): tuple(schema.Payment.model_fields),
+    ("fees",): tuple(schema.Fee.model_fields),
+    ("settled",): tuple(schema.Settled.model_fields),
 }
 _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securitycode", "security_code")
 _PRICE_FIELDS = re.compile(r"price")
@@ -86,11 +74,11 @@ _SYNONYMS = {  # field names used by other systems, for suggestions
 }
 
 _PATTERN_MESSAGES = {
-    TOKEN_PATTERN: "must be a gateway token: letters, digits and . _ : / + = - only, beginning with a letter or digit",
-    TEXT_PATTERN: "must have a visible character and no control, invisible or text-direction characters",
-    LABEL_PATTERN: "must have a visible character and no @, control, invisible or text-direction characters",
-    EMAIL_PATTERN: "must be an email address, such as ada@example.com",
-    LANGUAGE_PATTERN: "must be a language tag, such as de or pt-BR",
+    schema.TOKEN_PATTERN: "must be a gateway token: letters, digits and . _ : / + = - only, beginning with a letter or digit",
+    schema.TEXT_PATTERN: "must have a visible character and no control, invisible or text-direction characters",
+    schema.LABEL_PATTERN: "must have a visible character and no @, control, invisible or text-direction characters",
+    schema.EMAIL_PATTERN: "must be an email address, such as ada@example.com",
+    schema.LANGUAGE_PATTERN: "must be a language tag, such as de or pt-BR",
 }
 _MESSAGES = {
     "missing": "is missing",

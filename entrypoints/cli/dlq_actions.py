@@ -14,16 +14,8 @@ from typing import Annotated
 
 import typer
 
+from orderwright.entrypoints.cli import dlq_bulk
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.dlq_bulk import (
-    MAX_SHOWN,
-    BulkOptions,
-    Reason,
-    apply_action,
-    bulk_command,
-    current_operator,
-    report_outcomes,
-)
 from orderwright.entrypoints.cli.dlq_inspection import DeadLetterId, app, build_filter, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 from orderwright.entrypoints.cli.output import cell
@@ -32,26 +24,26 @@ PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key"
 _MAX_BODY_BYTES = 4 * 1024 * 1024
 
 
-@bulk_command("retry")
-def retry(cli: Cli, options: BulkOptions) -> int:
+@dlq_bulk.bulk_command("retry")
+def retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
     if options.dry_run:
         return _preview_retry(cli, options)
-    return apply_action(cli, "retry", lambda manager, ids, operator: manager.retry(ids, operator), options)
+    return dlq_bulk.apply_action(cli, "retry", lambda manager, ids, operator: manager.retry(ids, operator), options)
 
 
-@bulk_command("discard")
-def discard(cli: Cli, options: BulkOptions) -> int:
+@dlq_bulk.bulk_command("discard")
+def discard(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Mark dead letters as discarded. They are retained, and `dlq restore` reopens them."""
-    return apply_action(cli, "discard", lambda manager, ids, operator: manager.discard(ids, operator), options)
+    return dlq_bulk.apply_action(cli, "discard", lambda manager, ids, operator: manager.discard(ids, operator), options)
 
 
-@bulk_command("restore")
-def restore(cli: Cli, options: BulkOptions) -> int:
+@dlq_bulk.bulk_command("restore")
+def restore(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Reopen discarded dead letters."""
     from orderwright.application.ports.dead_letters import DeadLetterState
 
-    return apply_action(
+    return dlq_bulk.apply_action(
         cli,
         "restore",
         lambda manager, ids, operator: manager.restore(ids, operator),
@@ -86,7 +78,7 @@ def resolve(
             help="when resolving a payment authorization, record that the gateway also captured the payment",
         ),
     ] = False,
-    reason: Reason = "",
+    reason: dlq_bulk.Reason = "",
 ) -> int:
     """Record whether an external service call with an unknown outcome took effect. Check with the service first."""
     if happened is None:
@@ -95,7 +87,7 @@ def resolve(
         raise Usage(
             "--did-not-happen allows no --captured, and no --reference except `lost` or `returned` for a parcel"
         )
-    operator = current_operator(reason)
+    operator = dlq_bulk.current_operator(reason)
     with cli.runtime() as runtime:
         outcome = runtime.dead_letter_manager().resolve(dead_letter_id, happened, reference, operator, taken=captured)
     cli.echo(f"dead letter {dead_letter_id}: {cell(outcome.message)}")
@@ -111,7 +103,7 @@ def edit(
         Path | None,
         typer.Option(help="file with the new message body; pass - to read standard input", show_default=False),
     ] = None,
-    reason: Reason = "",
+    reason: dlq_bulk.Reason = "",
     then_retry: Annotated[
         bool, typer.Option("--retry", help="retry the edited copy of the message immediately")
     ] = False,
@@ -120,7 +112,7 @@ def edit(
 
     The new body must be valid for its queue. The original is retained, and the copy links to it.
     """
-    operator = current_operator(reason)
+    operator = dlq_bulk.current_operator(reason)
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         body = _new_body(manager.get(dead_letter_id).body or b"", file)
@@ -132,17 +124,17 @@ def edit(
         if not then_retry:
             cli.echo(f"to retry it: orderwright dlq retry {copy_id} --reason {shlex.quote(reason)}")
             return OK
-        return report_outcomes(cli, manager.retry([copy_id], operator))
+        return dlq_bulk.report_outcomes(cli, manager.retry([copy_id], operator))
 
 
-def _preview_retry(cli: Cli, options: BulkOptions) -> int:
+def _preview_retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if options.all_matching:
             ids = [
                 record.id
                 for record in iter_dead_letters(
-                    manager, build_filter(cli, options.selection), options.limit or MAX_SHOWN, 0, oldest=True
+                    manager, build_filter(cli, options.selection), options.limit or dlq_bulk.MAX_SHOWN, 0, oldest=True
                 )
             ]
             total = manager.count(build_filter(cli, options.selection))

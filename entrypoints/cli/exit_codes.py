@@ -1,28 +1,21 @@
 """Map expected errors to exit codes and one-line messages. Only bugs produce a traceback."""
 
 from orderwright.application.ports.settings_store import StaleVersion
-from orderwright.domain.errors import (
-    BrokerUnavailable,
-    CommandRefused,
-    Misconfigured,
-    OrderwrightError,
-    StoreUnavailable,
-    Unavailable,
-)
+from orderwright.domain import errors
 
 OK, FAILED, USAGE, REFUSED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 130
 
 
-class Usage(OrderwrightError):
+class Usage(errors.OrderwrightError):
     """An invalid command-line argument."""
 
 
-def exit_code(error: OrderwrightError) -> int:
+def exit_code(error: errors.OrderwrightError) -> int:
     """Return the documented exit code for an error."""
     match error:
-        case StoreUnavailable() | BrokerUnavailable() | Unavailable():
+        case errors.StoreUnavailable() | errors.BrokerUnavailable() | errors.Unavailable():
             return UNREACHABLE
-        case Misconfigured() | CommandRefused() | StaleVersion():
+        case errors.Misconfigured() | errors.CommandRefused() | StaleVersion():
             return REFUSED
         case Usage():
             return USAGE
@@ -32,11 +25,11 @@ def exit_code(error: OrderwrightError) -> int:
 
 def error_message(error: BaseException) -> str:  # noqa: PLR0911 - one case per kind of error
     """Return the user-facing message for an error."""
-    if isinstance(error, StoreUnavailable):
+    if isinstance(error, errors.StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
-    if isinstance(error, CommandRefused) and error.field == "correct":
+    if isinstance(error, errors.CommandRefused) and error.field == "correct":
         return f"{error.reason}; --correct makes a correction"
-    if isinstance(error, CommandRefused) and error.field == "earlier_refunds":
+    if isinstance(error, errors.CommandRefused) and error.field == "earlier_refunds":
         return f"--earlier-refunds: {error.reason}"
     if isinstance(error, OSError):
         prefix = f"{error.filename}: " if error.filename else ""

@@ -15,14 +15,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.intake.accept import Outcome
 from orderwright.application.intake.reply_codec import decode_outcome
-from orderwright.application.ports.messaging import (
-    INTAKE_QUEUE,
-    TEMPORARY_REPLY_PREFIX,
-    Consumer,
-    Inbound,
-    Outbound,
-    Publisher,
-)
+from orderwright.application.ports import messaging
 from orderwright.application.submission import OrderSubmission, parse_order
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
 
@@ -64,10 +57,10 @@ def open_transport(url: str | None = None) -> Transport:
 
 def _open_broker_transport(runtime: "bootstrap.Runtime") -> Transport:
     broker = runtime.messaging.broker()
-    reply_to = f"{TEMPORARY_REPLY_PREFIX}{uuid4().hex[:24]}"
+    reply_to = f"{messaging.TEMPORARY_REPLY_PREFIX}{uuid4().hex[:24]}"
     publisher = broker.publisher()
     with suppress(BrokerUnavailable):  # the queues are redeclared on every connection
-        publisher.declare([INTAKE_QUEUE, reply_to])
+        publisher.declare([messaging.INTAKE_QUEUE, reply_to])
     replies = broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.ack())
     return BrokerTransport(publisher, replies, reply_to, on_close=runtime.close)
 
@@ -97,8 +90,8 @@ class BrokerTransport:
 
     def __init__(
         self,
-        publisher: Publisher,
-        replies: Consumer,
+        publisher: messaging.Publisher,
+        replies: messaging.Consumer,
         reply_to: str,
         *,
         timeout_s: float = 10.0,
@@ -131,8 +124,8 @@ class BrokerTransport:
 
     def _register(self, document: bytes) -> "_PendingRequest":
         correlation_id = uuid4().hex
-        message = Outbound(
-            queue=INTAKE_QUEUE,
+        message = messaging.Outbound(
+            queue=messaging.INTAKE_QUEUE,
             body=document,
             correlation_id=correlation_id,
             reply_to=self._reply_to,
@@ -141,7 +134,7 @@ class BrokerTransport:
         pending = self._pending[correlation_id] = _PendingRequest(correlation_id, message)
         return pending
 
-    def _on_reply(self, inbound: Inbound) -> None:
+    def _on_reply(self, inbound: messaging.Inbound) -> None:
         """Deliver a reply to its pending request. Late replies are acknowledged and dropped."""
         pending = self._pending.get(inbound.correlation_id or "")
         if pending is not None:
@@ -152,7 +145,7 @@ class BrokerTransport:
 class _PendingRequest:
     """A submitted order that is waiting for its reply."""
 
-    def __init__(self, correlation_id: str, message: Outbound) -> None:
+    def __init__(self, correlation_id: str, message: messaging.Outbound) -> None:
         self.correlation_id = correlation_id
         self.message = message
         self._replied = threading.Event()

@@ -20,16 +20,8 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.demo import scenario
 from orderwright.entrypoints.demo.northwind import stock_receipts
-from orderwright.entrypoints.demo.scenario import (
-    AFTER_SALES,
-    BUNDLES,
-    EDITS,
-    Delivery,
-    after_sales_action,
-    edit_action,
-    hold_action,
-)
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -49,18 +41,18 @@ class SimulatedUsers:
             "cancelled": 0,
             "cancelled too late": 0,
             "left to expire": 0,
-            **dict.fromkeys(AFTER_SALES, 0),
+            **dict.fromkeys(scenario.AFTER_SALES, 0),
         }
 
     def define_bundles(self) -> None:
         """Set the recipes of the scenario's bundles."""
         recipes = {
             bundle: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in components.items()]
-            for bundle, components in BUNDLES.items()
+            for bundle, components in scenario.BUNDLES.items()
         }
         self._runtime.bundle_catalog().set(recipes, actor="demo")
 
-    def deliver(self, delivery: Delivery, number: int) -> int:
+    def deliver(self, delivery: scenario.Delivery, number: int) -> int:
         """Receive a delivery and return its number of units."""
         for (warehouse, sku), units in delivery.items():
             command = ReceiveStock(warehouse, decode_id(sku), units, delivery=f"lorry-{number}")
@@ -77,14 +69,14 @@ class SimulatedUsers:
     def edit_orders(self, submitted: Sequence[Mapping[str, Any]]) -> None:
         """Request the edits of the orders that were submitted since the last call."""
         for index, order in enumerate(submitted):
-            if (action := edit_action(index)) and order["order_id"] not in self._edits:
+            if (action := scenario.edit_action(index)) and order["order_id"] not in self._edits:
                 self._edits[order["order_id"]] = action
                 with suppress(CommandRefused):  # the order may have been cancelled
                     self._handler.execute(_edit_command(order, action), key="demo:edit", actor="clerk")
 
     def applied_edits(self) -> dict[str, int]:
         """Count the edits by kind, except those that came too late or whose payment failed."""
-        counts = dict.fromkeys(EDITS if self._edits else (), 0)
+        counts = dict.fromkeys(scenario.EDITS if self._edits else (), 0)
         for order_id, action in self._edits.items():
             edits = self._handler.load_order(order_id).view.order.edits
             counts[action] += sum(edit.status == "applied" for edit in edits)
@@ -101,7 +93,7 @@ class SimulatedUsers:
     def handle_after_sales(self, order_ids: Iterable[str]) -> None:
         """Refund, take back, exchange or reship goods of some orders. Skip the orders that were cancelled."""
         for index, order_id in enumerate(order_ids):
-            if (action := after_sales_action(index)) is None or order_id in self._handled:
+            if (action := scenario.after_sales_action(index)) is None or order_id in self._handled:
                 continue
             try:
                 for command in _after_sales_commands(decode_id(order_id), action):
@@ -123,7 +115,7 @@ class SimulatedUsers:
                     self._decide(row.order_id, hold, f"demo:{row.order_id}:{row.position}")
 
     def _decide(self, order_id: str, hold: str, key: str) -> None:
-        match hold_action(order_id, hold):
+        match scenario.hold_action(order_id, hold):
             case "release":
                 command = ReleaseOrder(decode_id(order_id), reason=HoldReason(hold), note="reviewed")
                 result = self._handler.execute(command, key=key, actor="clerk")

@@ -8,23 +8,9 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.outside import (
-    AssessRisk,
-    BuyLabel,
-    CustomerNotified,
-    HandOverParcel,
-    LabelBought,
-    LabelRefunded,
-    NotifyCustomer,
-    ParcelAccepted,
-    ParcelRequest,
-    ParcelStatus,
-    RefundLabel,
-    RiskVerdict,
-    TrackParcel,
-)
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Money
 
@@ -32,9 +18,9 @@ from orderwright.domain.values import Money
 class NoMail:
     """No-op notifier for shops that send their own customer emails."""
 
-    def notify(self, request: NotifyCustomer) -> CustomerNotified:
+    def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified:
         """Report success without sending anything."""
-        return CustomerNotified(message_id=f"none:{request.key}")
+        return outside.CustomerNotified(message_id=f"none:{request.key}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,7 +35,7 @@ class RiskRules:
     countries: Collection[str] = ()
     other_country: bool = False
 
-    def assess(self, request: AssessRisk) -> RiskVerdict:
+    def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         """Return a verdict with one reason for each matching rule."""
         person = require_decrypted(request.person)
         billing_country = person.bill_to.country if person.bill_to else request.country
@@ -62,7 +48,9 @@ class RiskRules:
             )
             if matches
         ]
-        return RiskVerdict(decision="review" if reasons else "approve", score=len(reasons), reasons=tuple(reasons))
+        return outside.RiskVerdict(
+            decision="review" if reasons else "approve", score=len(reasons), reasons=tuple(reasons)
+        )
 
 
 class ManualLabelCarrier:
@@ -71,23 +59,23 @@ class ManualLabelCarrier:
     A parcel is identified by its fulfillment ID until an operator enters the tracking number.
     """
 
-    def buy_label(self, request: BuyLabel) -> LabelBought:
+    def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought:
         """Return a free placeholder label named after the fulfillment."""
         name = decode_id(request.fulfillment_id).replace("+", "-")
-        return LabelBought(tracking=name, carrier="", cost=Money(amount=0, currency="XXX"), followed=False)
+        return outside.LabelBought(tracking=name, carrier="", cost=Money(amount=0, currency="XXX"), followed=False)
 
-    def refund_label(self, request: RefundLabel) -> LabelRefunded:
+    def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded:
         """Report success; a placeholder label has no cost to refund."""
-        return LabelRefunded(tracking=request.tracking)
+        return outside.LabelRefunded(tracking=request.tracking)
 
-    def hand_over(self, request: HandOverParcel) -> ParcelAccepted:
+    def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
         raise Poison(
             "carrier handover is not available with manual labels: set warehouse_service to manual, so "
             "that staff report each shipment"
         )
 
-    def track(self, request: TrackParcel) -> ParcelStatus:
+    def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         raise Poison("parcel tracking is not available with manual labels")
 
-    def inquire(self, request: ParcelRequest) -> None:
+    def inquire(self, request: outside.ParcelRequest) -> None:
         """Return None; there is no external service to query."""

@@ -12,67 +12,35 @@ from dataclasses import dataclass, field
 from inspect import signature
 from typing import Any, assert_never
 
+from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, Poison
-from orderwright.domain.outside import (
-    NOT_OFFERED,
-    Answer,
-    AssessAndPlan,
-    AssessRisk,
-    AuthorizePayment,
-    BuyLabel,
-    CallCustomStep,
-    CapturePayment,
-    Carrier,
-    FindLostCalls,
-    FollowPick,
-    HandOverParcel,
-    LabelBought,
-    LabelRefunded,
-    Notifier,
-    NotifyCustomer,
-    ParcelAccepted,
-    ParcelRequest,
-    PaymentAuthorized,
-    PaymentCaptured,
-    PaymentDeclined,
-    PaymentGateway,
-    PaymentRefunded,
-    PaymentRequest,
-    PaymentStates,
-    PaymentVoided,
-    Pending,
-    PickAccepted,
-    PickParcel,
-    PickRequest,
-    PickShort,
-    PickStoodDown,
-    ReadPayments,
-    RefundLabel,
-    RefundPayment,
-    Refused,
-    Request,
-    RiskAssessor,
-    RiskVerdict,
-    StandDownPick,
-    TrackParcel,
-    VerdictAndPlan,
-    VoidPayment,
-    Warehouse,
-)
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from orderwright.infrastructure.gateways.lost_calls import find_lost_calls
 
-_REPEATABLE = (AssessRisk, CallCustomStep, NotifyCustomer, TrackParcel, FollowPick, ReadPayments, FindLostCalls)
-_RESPONSE_TYPES: dict[type[Request], tuple[type[Answer], ...]] = {
-    AuthorizePayment: (PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending),
-    CapturePayment: (PaymentCaptured, Refused, Pending),
-    VoidPayment: (PaymentVoided, Refused, Pending),
-    RefundPayment: (PaymentRefunded, Refused, Pending),
-    BuyLabel: (LabelBought, Refused, Pending),
-    RefundLabel: (LabelRefunded, Refused, Pending),
-    HandOverParcel: (ParcelAccepted, Refused, Pending),
-    PickParcel: (PickAccepted, PickShort, Refused, Pending),
-    StandDownPick: (PickStoodDown, Refused, Pending),
+_REPEATABLE = (
+    outside.AssessRisk,
+    outside.CallCustomStep,
+    outside.NotifyCustomer,
+    outside.TrackParcel,
+    outside.FollowPick,
+    outside.ReadPayments,
+    outside.FindLostCalls,
+)
+_RESPONSE_TYPES: dict[type[outside.Request], tuple[type[outside.Answer], ...]] = {
+    outside.AuthorizePayment: (
+        outside.PaymentAuthorized,
+        outside.PaymentCaptured,
+        outside.PaymentDeclined,
+        outside.Pending,
+    ),
+    outside.CapturePayment: (outside.PaymentCaptured, outside.Refused, outside.Pending),
+    outside.VoidPayment: (outside.PaymentVoided, outside.Refused, outside.Pending),
+    outside.RefundPayment: (outside.PaymentRefunded, outside.Refused, outside.Pending),
+    outside.BuyLabel: (outside.LabelBought, outside.Refused, outside.Pending),
+    outside.RefundLabel: (outside.LabelRefunded, outside.Refused, outside.Pending),
+    outside.HandOverParcel: (outside.ParcelAccepted, outside.Refused, outside.Pending),
+    outside.PickParcel: (outside.PickAccepted, outside.PickShort, outside.Refused, outside.Pending),
+    outside.StandDownPick: (outside.PickStoodDown, outside.Refused, outside.Pending),
 }
 
 
@@ -88,33 +56,33 @@ class GatewayRouter:
     worker may use.
     """
 
-    risk: RiskAssessor
-    payments: PaymentGateway
-    carrier: Carrier
-    mail: Notifier
-    warehouse: Warehouse | None = None
+    risk: outside.RiskAssessor
+    payments: outside.PaymentGateway
+    carrier: outside.Carrier
+    mail: outside.Notifier
+    warehouse: outside.Warehouse | None = None
     custom_steps: CustomStepCaller = field(default_factory=CustomStepCaller)
-    own_warehouses: Mapping[str, Warehouse] = field(default_factory=dict)
+    own_warehouses: Mapping[str, outside.Warehouse] = field(default_factory=dict)
     close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
-    label_defaults: Callable[[BuyLabel], BuyLabel] | None = None
+    label_defaults: Callable[[outside.BuyLabel], outside.BuyLabel] | None = None
     max_concurrency: Mapping[str, int] = field(default_factory=dict)
 
     def call(
         self,
-        request: Request,
+        request: outside.Request,
         *,
         inquire_first: bool,
         act: bool = True,
         before_acting: Callable[[], object] = lambda: None,
-    ) -> Answer:
+    ) -> outside.Answer:
         """Send a request, or return its earlier outcome if a status lookup finds one.
 
         With `act=False`, a mutation is only looked up, and `KeyExpired` is raised if its key is unknown. Nothing is
         sent after a failed lookup. `before_acting` may raise to abort the call, because permission to send can expire
         during a slow lookup.
         """
-        if self.label_defaults and isinstance(request, BuyLabel):
+        if self.label_defaults and isinstance(request, outside.BuyLabel):
             request = self.label_defaults(request)
         result = self.inquire(request) if inquire_first or not act else None
         if result is not None:
@@ -126,23 +94,32 @@ class GatewayRouter:
             f"the service does not know idempotency key {request.key}: the request never arrived, or the key expired"
         )
 
-    def inquire(self, request: Request) -> Answer | None:
+    def inquire(self, request: outside.Request) -> outside.Answer | None:
         """Look up the outcome of a request. None means that it never arrived or that its key has expired."""
         match request:
-            case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
+            case (
+                outside.AuthorizePayment() | outside.CapturePayment() | outside.VoidPayment() | outside.RefundPayment()
+            ):
                 return _check_response_type(request, self.payments.inquire(_lookup_argument(self.payments, request)))
-            case BuyLabel() | RefundLabel() | HandOverParcel():
+            case outside.BuyLabel() | outside.RefundLabel() | outside.HandOverParcel():
                 return _check_response_type(request, self.carrier.inquire(_lookup_argument(self.carrier, request)))
-            case PickParcel() | StandDownPick():
+            case outside.PickParcel() | outside.StandDownPick():
                 return _check_response_type(request, self._warehouse(request.service_name).inquire(request))
-            case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick() | ReadPayments() | FindLostCalls():
+            case (
+                outside.AssessRisk()
+                | outside.NotifyCustomer()
+                | outside.TrackParcel()
+                | outside.FollowPick()
+                | outside.ReadPayments()
+                | outside.FindLostCalls()
+            ):
                 return None
-            case CallCustomStep():
+            case outside.CallCustomStep():
                 return None  # the shop's code is idempotent by key
             case _:
                 assert_never(request)
 
-    def unmatched_rates(self, request: BuyLabel) -> tuple[list[str], list[str]]:
+    def unmatched_rates(self, request: outside.BuyLabel) -> tuple[list[str], list[str]]:
         """Return the allowed rates that the carrier does not offer for the parcel, and those that it offers."""
         if (unmatched := getattr(self.carrier, "unmatched_rates", None)) is None:
             return [], []
@@ -155,82 +132,88 @@ class GatewayRouter:
         for close in self.close_callbacks:
             close()
 
-    def _call(self, request: Request) -> Answer:  # noqa: PLR0911 - one case per service
+    def _call(self, request: outside.Request) -> outside.Answer:  # noqa: PLR0911 - one case per service
         match request:
-            case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
+            case (
+                outside.AuthorizePayment() | outside.CapturePayment() | outside.VoidPayment() | outside.RefundPayment()
+            ):
                 return self._call_payments(request)
-            case BuyLabel() | RefundLabel() | HandOverParcel() | TrackParcel():
+            case outside.BuyLabel() | outside.RefundLabel() | outside.HandOverParcel() | outside.TrackParcel():
                 return self._call_carrier(request)
-            case PickParcel() | StandDownPick() | FollowPick():
+            case outside.PickParcel() | outside.StandDownPick() | outside.FollowPick():
                 return self._call_warehouse(request)
-            case ReadPayments():
+            case outside.ReadPayments():
                 return self.read_payments(request)
-            case FindLostCalls():
+            case outside.FindLostCalls():
                 return find_lost_calls(self, request)
-            case CallCustomStep():
+            case outside.CallCustomStep():
                 return self.custom_steps.call(request)
-            case AssessRisk():
+            case outside.AssessRisk():
                 return self._assess(request)
-            case NotifyCustomer():
+            case outside.NotifyCustomer():
                 return self.mail.notify(request)
             case _:
                 assert_never(request)
 
-    def read_payments(self, request: ReadPayments) -> PaymentStates:
+    def read_payments(self, request: outside.ReadPayments) -> outside.PaymentStates:
         if (read := getattr(self.payments, "read_payment", None)) is None:
             raise Poison("the payment adapter has no read_payment method: add one, or turn off sync_payments")
         states = {reference: read(request.order_id, reference) for reference in request.references}
-        return PaymentStates(states={reference: state for reference, state in states.items() if state is not None})
+        return outside.PaymentStates(
+            states={reference: state for reference, state in states.items() if state is not None}
+        )
 
-    def _assess(self, request: AssessRisk) -> RiskVerdict:
-        if not isinstance(request, AssessAndPlan):
+    def _assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
+        if not isinstance(request, outside.AssessAndPlan):
             return self.risk.assess(request)
         steps, verdict = self.custom_steps.plan(request.subject, request.person), self.risk.assess(request)
-        return VerdictAndPlan(decision=verdict.decision, score=verdict.score, reasons=verdict.reasons, steps=steps)
+        return outside.VerdictAndPlan(
+            decision=verdict.decision, score=verdict.score, reasons=verdict.reasons, steps=steps
+        )
 
-    def _call_payments(self, request: PaymentRequest) -> Answer:
+    def _call_payments(self, request: outside.PaymentRequest) -> outside.Answer:
         match request:
-            case AuthorizePayment():
+            case outside.AuthorizePayment():
                 return self.payments.authorize(request)
-            case CapturePayment():
+            case outside.CapturePayment():
                 return self.payments.capture(request)
-            case VoidPayment():
+            case outside.VoidPayment():
                 return self.payments.void(request)
-            case RefundPayment():
+            case outside.RefundPayment():
                 # Adapters written for the first release lack this method.
                 refund = getattr(self.payments, "refund", None)
-                return refund(request) if refund else Refused(code=NOT_OFFERED)
+                return refund(request) if refund else outside.Refused(code=outside.NOT_OFFERED)
             case _:
                 assert_never(request)
 
-    def _call_carrier(self, request: ParcelRequest | TrackParcel) -> Answer:
+    def _call_carrier(self, request: outside.ParcelRequest | outside.TrackParcel) -> outside.Answer:
         match request:
-            case BuyLabel(is_return=True):
+            case outside.BuyLabel(is_return=True):
                 buy = getattr(self.carrier, "buy_return_label", None)
-                return buy(request) if buy else Refused(code=NOT_OFFERED)
-            case BuyLabel():
+                return buy(request) if buy else outside.Refused(code=outside.NOT_OFFERED)
+            case outside.BuyLabel():
                 return self.carrier.buy_label(request)
-            case RefundLabel():
+            case outside.RefundLabel():
                 return self.carrier.refund_label(request)
-            case HandOverParcel():
+            case outside.HandOverParcel():
                 return self.carrier.hand_over(request)
-            case TrackParcel():
+            case outside.TrackParcel():
                 return self.carrier.track(request)
             case _:
                 assert_never(request)
 
-    def _call_warehouse(self, request: PickRequest | FollowPick) -> Answer:
+    def _call_warehouse(self, request: outside.PickRequest | outside.FollowPick) -> outside.Answer:
         match request:
-            case PickParcel():
+            case outside.PickParcel():
                 return self._warehouse(request.service_name).pick(request)
-            case StandDownPick():
+            case outside.StandDownPick():
                 return self._warehouse(request.service_name).stand_down(request)
-            case FollowPick():
+            case outside.FollowPick():
                 return self._warehouse(request.service_name).follow(request)
             case _:
                 assert_never(request)
 
-    def _warehouse(self, name: str) -> Warehouse:
+    def _warehouse(self, name: str) -> outside.Warehouse:
         if name in self.own_warehouses:
             return self.own_warehouses[name]
         if name:
@@ -248,7 +231,9 @@ def _lookup_argument(port: Any, request: Any) -> Any:  # noqa: ANN401 - any adap
     return request.key if "key" in signature(port.inquire).parameters else request
 
 
-def _check_response_type(request: PaymentRequest | ParcelRequest | PickRequest, result: Answer | None) -> Answer | None:
+def _check_response_type(
+    request: outside.PaymentRequest | outside.ParcelRequest | outside.PickRequest, result: outside.Answer | None
+) -> outside.Answer | None:
     """Return the lookup result. Raise `Incident` if the key belongs to a different type of operation."""
     if result is None or isinstance(result, _RESPONSE_TYPES[type(request)]):
         return result

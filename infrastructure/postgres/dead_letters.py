@@ -14,16 +14,7 @@ import orjson
 from psycopg.sql import SQL, Composed
 from psycopg.types.json import Jsonb
 
-from orderwright.application.ports.dead_letters import (
-    BODY_LIMIT,
-    DeadLetterGroup,
-    DeadLetterRecord,
-    DeadLetterState,
-    Filter,
-    FilterTerm,
-    RejectedMessage,
-    Resolution,
-)
+from orderwright.application.ports import dead_letters as port
 from orderwright.application.ports.encryption import ERASED, REDACTED_PLACEHOLDER
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
@@ -77,7 +68,7 @@ class PostgresDeadLetters:
         self._store = store
         self._key_store = key_store
 
-    def add(self, message: RejectedMessage) -> int:
+    def add(self, message: port.RejectedMessage) -> int:
         origin = message.origin[:100]
         key = _message_key(self._key_store, origin, message.message_id, message.sha256)
         arguments = {
@@ -87,14 +78,14 @@ class PostgresDeadLetters:
             "size": message.size,
             "sha256": message.sha256,
             "copy_id": message.copy_id,
-            **_encrypt_message(key, message.body[:BODY_LIMIT], message.headers),
+            **_encrypt_message(key, message.body[: port.BODY_LIMIT], message.headers),
         }
         with self._connection() as connection:
             return int(_fetch_one(connection, "add", arguments)[0])
 
     def page(
-        self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
-    ) -> Sequence[DeadLetterRecord]:
+        self, criteria: port.Filter, *, after: int = 0, limit: int = 100, newest: bool = False
+    ) -> Sequence[port.DeadLetterRecord]:
         descending = newest and after
         keyset = SQL("d.id < %s") if descending else SQL("d.id > %s")
         order = SQL("ORDER BY d.id DESC LIMIT %s") if newest else SQL("ORDER BY d.id LIMIT %s")
@@ -107,13 +98,13 @@ class PostgresDeadLetters:
         except KeyAccessDenied:  # a role without access to the keys gets the list without operator notes
             return [_to_record(row, None) for row in rows]
 
-    def count(self, criteria: Filter) -> int:
+    def count(self, criteria: port.Filter) -> int:
         where, arguments = _where(criteria)
         with self._connection() as connection:
             row = connection.execute(SQL("SELECT count(*) FROM dead_letters d {}").format(where), arguments).fetchone()
         return int(row[0]) if row else 0
 
-    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
+    def groups(self, criteria: port.Filter, *, limit: int = 100) -> Sequence[port.DeadLetterGroup]:
         where, arguments = _where(criteria)
         tail = SQL("GROUP BY d.cause_hash ORDER BY count(*) DESC, d.cause_hash LIMIT %s")
         largest = SQL("({}) AS g").format(SQL(" ").join([_fragment("groups"), where, tail]))
@@ -122,7 +113,7 @@ class PostgresDeadLetters:
         with self._connection() as connection:
             return [_group(row) for row in connection.execute(statement, [*arguments, limit])]
 
-    def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
+    def get(self, ids: Sequence[int]) -> Sequence[port.DeadLetterRecord]:
         with self._connection() as connection:
             rows = connection.execute(_SQL["get"], {"ids": list(ids)}).fetchall()
         return _to_records(self._key_store, rows)
@@ -194,11 +185,11 @@ class PostgresDeadLetterTransaction:
     def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         return self._transaction.append(requests, holder=holder)
 
-    def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
+    def get_for_update(self, ids: Sequence[int]) -> Mapping[int, port.DeadLetterRecord]:
         rows = self._connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
         return {dead_letter.id: dead_letter for dead_letter in _to_records(self._key_store, rows)}
 
-    def resolve(self, notes: Sequence[Resolution]) -> None:
+    def resolve(self, notes: Sequence[port.Resolution]) -> None:
         arguments = {
             "ids": [note.dead_letter_id for note in notes],
             "states": [note.state.value for note in notes],
@@ -207,7 +198,7 @@ class PostgresDeadLetterTransaction:
         }
         self._connection.execute(_SQL["resolve"], arguments)
 
-    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Resolution) -> int:
+    def copy(self, original: port.DeadLetterRecord, body: bytes, sha256: str, note: port.Resolution) -> int:
         message_id = f"letter-{original.id}-{sha256[:8]}"
         key = _message_key(self._key_store, original.origin, message_id, sha256)
         [owner], [reason] = _note_columns([note]).values()
@@ -238,7 +229,7 @@ def _encrypt_message(key: PersonKey | None, body: bytes, headers: Mapping[str, o
     return {"owner": key.owner, "body": key.encrypt_bytes(body), "headers": Jsonb(header_data)}
 
 
-def _note_columns(notes: Sequence[Resolution]) -> dict[str, list[Any]]:
+def _note_columns(notes: Sequence[port.Resolution]) -> dict[str, list[Any]]:
     """Return the key owners and texts of operator notes as column arrays."""
     pairs = [
         (note.reason.owner, note.reason.text) if isinstance(note.reason, Sealed) else (None, note.reason)
@@ -257,7 +248,7 @@ def _fragment(name: str) -> SQL:
     return SQL(_SQL[name].decode())
 
 
-def _where(criteria: Filter) -> tuple[Composed, list[Any]]:
+def _where(criteria: port.Filter) -> tuple[Composed, list[Any]]:
     conditions, arguments = [SQL("WHERE true")], []
     for term in criteria.terms:
         conditions.append(_condition(term))
@@ -265,7 +256,7 @@ def _where(criteria: Filter) -> tuple[Composed, list[Any]]:
     return SQL(" AND ").join(conditions), arguments
 
 
-def _condition(term: FilterTerm) -> Any:  # noqa: ANN401 - SQL or Composed
+def _condition(term: port.FilterTerm) -> Any:  # noqa: ANN401 - SQL or Composed
     if term.field in _TIME_CONDITIONS:
         return _TIME_CONDITIONS[term.field]
     template = "coalesce({} = ANY (%s), false)"
@@ -276,19 +267,19 @@ def _condition(term: FilterTerm) -> Any:  # noqa: ANN401 - SQL or Composed
     return SQL(f"NOT ({template})" if term.negated else template).format(_COLUMN[term.field])
 
 
-def _to_records(key_store: EnvelopeKeyStore | None, rows: Sequence[Sequence[Any]]) -> list[DeadLetterRecord]:
+def _to_records(key_store: EnvelopeKeyStore | None, rows: Sequence[Sequence[Any]]) -> list[port.DeadLetterRecord]:
     """Convert rows to decrypted records, fetching all keys in one query."""
     owners = {owner for row in rows for owner in row[-2:] if owner}
     keys = key_store.fetch(owners) if key_store and owners else {}
     return [_to_record(row, keys) for row in rows]
 
 
-def _to_record(row: Sequence[Any], keys: Keys | None) -> DeadLetterRecord:
+def _to_record(row: Sequence[Any], keys: Keys | None) -> port.DeadLetterRecord:
     job_key = None if row[3] is None else JobKey(row[2], Step(row[3]), row[4], row[5])
     headers, body = _decrypt_message(row[22], row[23], row[24], keys)
-    return DeadLetterRecord(
+    return port.DeadLetterRecord(
         id=row[0],
-        state=DeadLetterState(row[1]),
+        state=port.DeadLetterState(row[1]),
         run=job_key,
         attempts=row[6],
         deaths=row[7],
@@ -337,6 +328,6 @@ def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> s
     return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
 
 
-def _group(row: Sequence[Any]) -> DeadLetterGroup:
+def _group(row: Sequence[Any]) -> port.DeadLetterGroup:
     names = ("group", "place", "cause", "example", "letters", "first_died_at", "died_at")
-    return DeadLetterGroup(**dict(zip(names, row, strict=True)))
+    return port.DeadLetterGroup(**dict(zip(names, row, strict=True)))

@@ -3,15 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from orderwright.application.ports.health_queries import (
-    HTTP_API_ROLES,
-    AllocationBacklog,
-    JobCounts,
-    OpenAuthorization,
-    SaturatedService,
-    ServerInfo,
-    ServerLoad,
-)
+from orderwright.application.ports import health_queries as port
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
@@ -25,10 +17,10 @@ OPEN_STAGES = [stage for stage in STAGES if stage not in {"closed", "cancelled"}
 DEADLINE_S = 60.0
 
 
-def read_server_info(connection: Connection) -> ServerInfo:
+def read_server_info(connection: Connection) -> port.ServerInfo:
     """Return the server version and durability settings of this session; they can differ per database and role."""
     [row] = connection.execute(_SQL["server"]).fetchall()
-    return ServerInfo(*row)
+    return port.ServerInfo(*row)
 
 
 class HealthQueries:
@@ -37,22 +29,22 @@ class HealthQueries:
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
-    def server(self) -> ServerInfo:
+    def server(self) -> port.ServerInfo:
         """Return the server version and durability settings."""
-        return ServerInfo(*self._fetch_one("server"))
+        return port.ServerInfo(*self._fetch_one("server"))
 
     def is_pooled(self) -> bool:
         """Return whether the database is behind a connection pooler."""
         with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
-    def job_counts(self, unblocked: Sequence[Step] = tuple(Step)) -> JobCounts:
+    def job_counts(self, unblocked: Sequence[Step] = tuple(Step)) -> port.JobCounts:
         """Return job queue counts. Only the jobs that `unblocked` selects affect `oldest_due_s`."""
-        return JobCounts(*self._fetch_one("job_counts", filter_arguments(unblocked)))
+        return port.JobCounts(*self._fetch_one("job_counts", filter_arguments(unblocked)))
 
-    def unplanned(self) -> AllocationBacklog:
+    def unplanned(self) -> port.AllocationBacklog:
         """Return the backlog and progress of fulfillment planning."""
-        return AllocationBacklog(*self._fetch_one("unplanned"))
+        return port.AllocationBacklog(*self._fetch_one("unplanned"))
 
     def blocker(self) -> tuple[int, str] | None:
         """Return the PID and application name of a session that blocks others."""
@@ -66,9 +58,9 @@ class HealthQueries:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes", {})]
 
-    def saturated_services(self) -> list[SaturatedService]:
+    def saturated_services(self) -> list[port.SaturatedService]:
         """Return the external services that running workers report as being at their concurrency limit."""
-        return [SaturatedService(*row) for row in self._rows("saturated_services", {})]
+        return [port.SaturatedService(*row) for row in self._rows("saturated_services", {})]
 
     def events(self) -> tuple[int, int]:
         """Return the event count and the last position."""
@@ -91,9 +83,9 @@ class HealthQueries:
         """Return whether orders or dead letters from an earlier release contain unencrypted personal data."""
         return bool(self._fetch_one("has_plain_text")[0])
 
-    def server_load(self) -> ServerLoad:
+    def server_load(self) -> port.ServerLoad:
         """Return server load figures."""
-        return ServerLoad(*self._fetch_one("server_load"))
+        return port.ServerLoad(*self._fetch_one("server_load"))
 
     def pgmq(self) -> str:
         """Return the PGMQ version recorded by the migrations."""
@@ -130,10 +122,11 @@ class HealthQueries:
         """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
         return self._rows("late_picks", {"stages": OPEN_STAGES, "limit": limit})
 
-    def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[OpenAuthorization]:
+    def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[port.OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
         return [
-            OpenAuthorization(*row) for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})
+            port.OpenAuthorization(*row)
+            for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})
         ]
 
     def overprivileged_roles(self) -> dict[str, list[str]]:
@@ -142,7 +135,7 @@ class HealthQueries:
 
     def unexpected_grantees(self) -> list[str]:
         """Return the roles whose privileges on Orderwright's tables do not come from `migrate grants`."""
-        arguments = {"tables": list(TABLES), "api_roles": list(HTTP_API_ROLES)}
+        arguments = {"tables": list(TABLES), "api_roles": list(port.HTTP_API_ROLES)}
         return [name for (name,) in self._rows("unexpected_grantees", arguments)]
 
     def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:

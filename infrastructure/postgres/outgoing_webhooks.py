@@ -6,15 +6,8 @@ from typing import Any
 
 from msgspec import json
 
+from orderwright.application.ports import outgoing_webhooks as port
 from orderwright.application.ports.event_feed import Guard
-from orderwright.application.ports.outgoing_webhooks import (
-    WEBHOOK_QUEUE,
-    Attempt,
-    Delivery,
-    Endpoint,
-    EndpointStatus,
-    Message,
-)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Sealed
 from orderwright.infrastructure.postgres.database import Connection, Database, transaction
@@ -47,14 +40,14 @@ class PostgresOutgoingWebhooks:
         action = "rotated the secret of"
         self._change("rotate_secret", actor, action, endpoint=endpoint, secret=_to_json(secret), overlap=overlap)
 
-    def endpoints(self) -> Sequence[Endpoint]:
+    def endpoints(self) -> Sequence[port.Endpoint]:
         return [
-            Endpoint(key, url, events, enabled, name, [json.decode(text, type=Sealed) for text in secrets if text])
+            port.Endpoint(key, url, events, enabled, name, [json.decode(text, type=Sealed) for text in secrets if text])
             for key, url, events, enabled, name, *secrets in self._query("endpoints")
         ]
 
-    def statuses(self) -> Sequence[EndpointStatus]:
-        return [EndpointStatus(*row) for row in self._query("statuses")]
+    def statuses(self) -> Sequence[port.EndpointStatus]:
+        return [port.EndpointStatus(*row) for row in self._query("statuses")]
 
     def sequence_offset(self) -> int:
         with self._database.connection() as connection:
@@ -62,7 +55,7 @@ class PostgresOutgoingWebhooks:
             connection.execute(_DETECT_TIMELINE_CHANGE)
             return int(_execute(connection, "sequence_offset")[0][0])
 
-    def enqueue(self, endpoint: int, messages: Sequence[Message], guard: Guard) -> None:
+    def enqueue(self, endpoint: int, messages: Sequence[port.Message], guard: Guard) -> None:
         with self._database.connection() as connection, transaction(connection):
             guard(connection)
             _execute(connection, "enqueue", endpoint=endpoint, rows=_to_json(messages))
@@ -70,10 +63,12 @@ class PostgresOutgoingWebhooks:
     def count_pending(self, endpoint: int) -> int:
         return int(self._query("count_pending", endpoint=endpoint)[0][0])
 
-    def due(self, endpoint: int, limit: int, *, newest_first: bool) -> Sequence[Delivery]:
-        return [Delivery(*row) for row in self._query("due", endpoint=endpoint, limit=limit, newest_first=newest_first)]
+    def due(self, endpoint: int, limit: int, *, newest_first: bool) -> Sequence[port.Delivery]:
+        return [
+            port.Delivery(*row) for row in self._query("due", endpoint=endpoint, limit=limit, newest_first=newest_first)
+        ]
 
-    def record(self, attempts: Sequence[Attempt], guard: Guard) -> None:
+    def record(self, attempts: Sequence[port.Attempt], guard: Guard) -> None:
         ids = [attempt.id for attempt in attempts]  # their range keeps the planner from scanning the whole history
         with self._database.connection() as connection, transaction(connection):
             guard(connection)
@@ -84,9 +79,9 @@ class PostgresOutgoingWebhooks:
 
     def deliveries(
         self, *, endpoint: int | None, state: str | None, subject: str | None, limit: int
-    ) -> Sequence[Delivery]:
+    ) -> Sequence[port.Delivery]:
         rows = self._query("deliveries", endpoint=endpoint, state=state, subject=subject, limit=limit)
-        return [Delivery(*row) for row in rows]
+        return [port.Delivery(*row) for row in rows]
 
     def resend(self, ids: Sequence[int], actor: str) -> None:
         with self._database.connection() as connection, transaction(connection):
@@ -115,7 +110,7 @@ class PostgresOutgoingWebhooks:
 
 def _execute(connection: Connection, name: str, **arguments: object) -> list[tuple[Any, ...]]:
     # Not prepared, because a plan made for an empty table becomes slow as the history grows.
-    cursor = connection.execute(_SQL[name], {"queue": WEBHOOK_QUEUE, **arguments}, binary=True, prepare=False)
+    cursor = connection.execute(_SQL[name], {"queue": port.WEBHOOK_QUEUE, **arguments}, binary=True, prepare=False)
     return cursor.fetchall() if cursor.description else []
 
 

@@ -12,24 +12,17 @@ from urllib.parse import parse_qsl, unquote
 
 from pydantic import BaseModel, ValidationError
 
-from orderwright.infrastructure.simulator import carrier, payments, risk_and_email, transaction_list, warehouse
+from orderwright.infrastructure.simulator import (
+    carrier,
+    payments,
+    request_bodies,
+    risk_and_email,
+    transaction_list,
+    warehouse,
+)
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
 from orderwright.infrastructure.simulator.ledger import Ledger
-from orderwright.infrastructure.simulator.request_bodies import (
-    Assessment,
-    Authorization,
-    Body,
-    Capture,
-    HandOver,
-    Label,
-    LabelRefund,
-    Message,
-    Pick,
-    Refund,
-    StandDown,
-    Void,
-)
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
 from orderwright.infrastructure.simulator.settings import Behavior, Operation
 
@@ -54,23 +47,23 @@ class Request:
 @dataclass(frozen=True, slots=True)
 class _Route:
     operation: Operation
-    model: type[Body]
+    model: type[request_bodies.Body]
     perform: Callable[[RequestContext, Any], OperationResult]
 
 
 _ROUTES: dict[str, _Route] = {
-    "/risk/assessments": _Route("risk", Assessment, risk_and_email.assess),
-    "/payments/authorizations": _Route("authorize", Authorization, payments.authorize),
-    "/payments/captures": _Route("capture", Capture, payments.capture),
-    "/payments/voids": _Route("void", Void, payments.void),
-    "/payments/refunds": _Route("refund", Refund, payments.refund),
-    "/carrier/labels": _Route("label", Label, carrier.buy_label),
-    "/carrier/return-labels": _Route("label", Label, carrier.buy_return_label),
-    "/carrier/label-refunds": _Route("refund_label", LabelRefund, carrier.refund_label),
-    "/carrier/handovers": _Route("hand_over", HandOver, carrier.hand_over),
-    "/warehouse/picks": _Route("pick", Pick, warehouse.pick),
-    "/warehouse/stand-downs": _Route("stand_down", StandDown, warehouse.stand_down),
-    "/mail/messages": _Route("notify", Message, risk_and_email.notify),
+    "/risk/assessments": _Route("risk", request_bodies.Assessment, risk_and_email.assess),
+    "/payments/authorizations": _Route("authorize", request_bodies.Authorization, payments.authorize),
+    "/payments/captures": _Route("capture", request_bodies.Capture, payments.capture),
+    "/payments/voids": _Route("void", request_bodies.Void, payments.void),
+    "/payments/refunds": _Route("refund", request_bodies.Refund, payments.refund),
+    "/carrier/labels": _Route("label", request_bodies.Label, carrier.buy_label),
+    "/carrier/return-labels": _Route("label", request_bodies.Label, carrier.buy_return_label),
+    "/carrier/label-refunds": _Route("refund_label", request_bodies.LabelRefund, carrier.refund_label),
+    "/carrier/handovers": _Route("hand_over", request_bodies.HandOver, carrier.hand_over),
+    "/warehouse/picks": _Route("pick", request_bodies.Pick, warehouse.pick),
+    "/warehouse/stand-downs": _Route("stand_down", request_bodies.StandDown, warehouse.stand_down),
+    "/mail/messages": _Route("notify", request_bodies.Message, risk_and_email.notify),
 }
 
 

@@ -23,18 +23,10 @@ from orderwright.application.leases.manager import Lease
 from orderwright.application.outgoing_webhooks.event_types import matching_types
 from orderwright.application.outgoing_webhooks.message_builder import MessageBuilder
 from orderwright.application.outgoing_webhooks.signing import decrypt_secrets, send_signed
+from orderwright.application.ports import outgoing_webhooks
 from orderwright.application.ports.dead_letters import DeadLetterStore, RejectedMessage
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.event_feed import EventFeed, EventFilter
-from orderwright.application.ports.outgoing_webhooks import (
-    WEBHOOK_QUEUE,
-    Attempt,
-    Delivery,
-    Endpoint,
-    OutgoingWebhookStore,
-    Response,
-    WebhookClient,
-)
 from orderwright.workers.outgoing_webhooks.endpoint_breaker import EndpointBreaker, indicates_outage
 
 log = structlog.get_logger()
@@ -52,10 +44,10 @@ MAX_BACKOFF_S = 3_600.0
 class SenderDependencies:
     """The components that the senders of all endpoints share."""
 
-    store: OutgoingWebhookStore
+    store: outgoing_webhooks.OutgoingWebhookStore
     open_feed: Callable[[], EventFeed]
     messages: MessageBuilder
-    open_client: Callable[[str], WebhookClient]
+    open_client: Callable[[str], outgoing_webhooks.WebhookClient]
     keys: Decryptor
     dead_letters: DeadLetterStore
     retries: RetryPolicy
@@ -64,7 +56,7 @@ class SenderDependencies:
 class EndpointSender:
     """Sends to one endpoint. Create a new sender after an exception, or if the lease or the endpoint changes."""
 
-    def __init__(self, endpoint: Endpoint, lease: Lease, dependencies: SenderDependencies) -> None:
+    def __init__(self, endpoint: outgoing_webhooks.Endpoint, lease: Lease, dependencies: SenderDependencies) -> None:
         self._endpoint = endpoint
         self._lease = lease
         self._dependencies = dependencies
@@ -83,7 +75,7 @@ class EndpointSender:
         self._pool = ThreadPoolExecutor(CONCURRENCY, thread_name_prefix=endpoint.subscription)
         self._retry_pool = ThreadPoolExecutor(RETRY_CONCURRENCY, thread_name_prefix=endpoint.subscription)
         self._slots = Semaphore(CONCURRENCY)
-        self._in_flight: dict[Future[Response | None], Delivery] = {}
+        self._in_flight: dict[Future[outgoing_webhooks.Response | None], outgoing_webhooks.Delivery] = {}
 
     def close(self) -> None:
         self._pool.shutdown()
@@ -130,7 +122,7 @@ class EndpointSender:
         self._save_health()
         return stored
 
-    def _post_all(self, deliveries: Sequence[Delivery]) -> None:
+    def _post_all(self, deliveries: Sequence[outgoing_webhooks.Delivery]) -> None:
         """Start requests for up to `BATCH_TIME_S`. The deliveries that were not started remain due."""
         ended = Event()
         batch = {
@@ -141,7 +133,7 @@ class EndpointSender:
         ended.set()
         self._in_flight |= {future: delivery for future, delivery in batch.items() if not future.cancel()}
 
-    def _post(self, delivery: Delivery, batch_ended: Event) -> Response | None:
+    def _post(self, delivery: outgoing_webhooks.Delivery, batch_ended: Event) -> outgoing_webhooks.Response | None:
         """Send a delivery unless its batch has ended. End the batch if the breaker must decide about the rest."""
         with self._slots:
             if batch_ended.is_set() or not self._lease.trusted():
@@ -167,11 +159,13 @@ class EndpointSender:
             self._last_error = next((response.summary for _, response in results if not response.ok), "")
         return bool(results)
 
-    def _conclude(self, delivery: Delivery, response: Response) -> Attempt:
+    def _conclude(
+        self, delivery: outgoing_webhooks.Delivery, response: outgoing_webhooks.Response
+    ) -> outgoing_webhooks.Attempt:
         """Decide what follows an attempt. As with jobs, an outage does not count toward the retry limit."""
         self._breaker.report(delivery, response)
         if response.ok:
-            return Attempt(delivery.id, "delivered", delivery.failures, response.summary)
+            return outgoing_webhooks.Attempt(delivery.id, "delivered", delivery.failures, response.summary)
         retries = self._dependencies.retries
         is_outage = (
             not response.sent
@@ -181,16 +175,16 @@ class EndpointSender:
         failures = delivery.failures + (not is_outage)
         if failures >= retries.attempts:
             self._add_dead_letter(delivery, response)
-            return Attempt(delivery.id, "failed", failures, response.summary)
+            return outgoing_webhooks.Attempt(delivery.id, "failed", failures, response.summary)
         exponent = min(delivery.attempts + 1, 4) if is_outage else failures
         delay = retries.wait(exponent, default_rng.random, response.retry_after_s)
-        return Attempt(delivery.id, "pending", failures, response.summary, delay.total_seconds())
+        return outgoing_webhooks.Attempt(delivery.id, "pending", failures, response.summary, delay.total_seconds())
 
-    def _add_dead_letter(self, delivery: Delivery, response: Response) -> None:
+    def _add_dead_letter(self, delivery: outgoing_webhooks.Delivery, response: outgoing_webhooks.Response) -> None:
         body = delivery.body.encode()
         message = RejectedMessage(
             reason=f"webhook endpoint {delivery.endpoint} did not accept {delivery.type}: {response.summary}",
-            origin=WEBHOOK_QUEUE,
+            origin=outgoing_webhooks.WEBHOOK_QUEUE,
             body=body,
             size=len(body),
             sha256=sha256(body).hexdigest(),

@@ -30,14 +30,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.domain.personal import NoteEncryptor
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES, dependency_of
-from orderwright.workers.step_worker.call_pools import (
-    Caller,
-    CallPool,
-    ConcurrencyControl,
-    GreenletCallPool,
-    QueuedCall,
-    ThreadCallPool,
-)
+from orderwright.workers.step_worker import call_pools
 from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()
@@ -116,9 +109,9 @@ class CallDispatcher:
         self._is_adaptive = False
         self._ceilings = ceilings or {}
         self._max_latency_s = max_latency_s
-        self._controls: dict[str, ConcurrencyControl] = {}
+        self._controls: dict[str, call_pools.ConcurrencyControl] = {}
         self.local_delay_s = 0.0  # the duration of the worker's latest batch, which may have delayed responses
-        self._inline_queue: deque[QueuedCall] = deque()
+        self._inline_queue: deque[call_pools.QueuedCall] = deque()
         self._inline_elapsed_s = 0.0
         self._checked_at = float("-inf")
         self._was_stuck = False
@@ -201,11 +194,11 @@ class CallDispatcher:
         if self._scheduler:
             self._scheduler.close()
 
-    def _limit(self, pool: CallPool) -> ServiceLimit:
+    def _limit(self, pool: call_pools.CallPool) -> ServiceLimit:
         default = ServiceLimit(threads=self._pool_size, timeout_s=self._timeout_s)
         return self._service_limits.get(pool.dependency, default)
 
-    def _limit_cause(self, pool: CallPool) -> LimitCause:
+    def _limit_cause(self, pool: call_pools.CallPool) -> LimitCause:
         if control := self._controls.get(pool.dependency):
             return control.cause
         return "ceiling" if self._is_adaptive or pool.size < self._pool_size else "setting"
@@ -214,32 +207,32 @@ class CallDispatcher:
         """Execute queued calls in order within a time budget, leaving the rest for later worker loop iterations."""
         while self._inline_queue and self._inline_elapsed_s < INLINE_BUDGET_S:
             started_at = self._clock()
-            self._execute(self._inline_queue.popleft(), Caller())
+            self._execute(self._inline_queue.popleft(), call_pools.Caller())
             self._inline_elapsed_s += self._clock() - started_at
 
-    def _pool(self, dependency: str) -> CallPool:
+    def _pool(self, dependency: str) -> call_pools.CallPool:
         """Return a service's pool. Create that of a named dependency in a copy, because other threads iterate."""
         if dependency not in self._pools:
             self._pools = {**self._pools, dependency: self._create_pool(dependency)}
             self._set_size(self._pools[dependency])
         return self._pools[dependency]
 
-    def _set_size(self, pool: CallPool) -> None:
+    def _set_size(self, pool: call_pools.CallPool) -> None:
         ceiling = self._ceilings.get(pool.dependency)
         if self._is_adaptive and ceiling:
-            control = ConcurrencyControl(
+            control = call_pools.ConcurrencyControl(
                 pool, self._clock, initial=self._pool_size, ceiling=ceiling, max_latency_s=self._max_latency_s
             )
             self._controls = {**self._controls, pool.dependency: control}
         else:
             pool.resize(min(self._pool_size, self._limit(pool).threads))
 
-    def _create_pool(self, dependency: str) -> CallPool:
+    def _create_pool(self, dependency: str) -> call_pools.CallPool:
         if self._scheduler and dependency in self._cooperative_services:
-            return GreenletCallPool(dependency, self._caller_loop, self._scheduler)
-        return ThreadCallPool(dependency, self._caller_loop)
+            return call_pools.GreenletCallPool(dependency, self._caller_loop, self._scheduler)
+        return call_pools.ThreadCallPool(dependency, self._caller_loop)
 
-    def _caller_loop(self, pool: CallPool, caller: Caller) -> None:
+    def _caller_loop(self, pool: call_pools.CallPool, caller: call_pools.Caller) -> None:
         try:
             while (queued := pool.next_for(caller)) is not None:
                 pool.busy.add(caller)
@@ -258,10 +251,10 @@ class CallDispatcher:
             raise HungCalls("an external call is blocking all other calls; restart the worker")
         self._was_stuck = is_stuck
 
-    def _queued_call(self, call: Call) -> QueuedCall:
-        return QueuedCall(call=call, lease=self._lease(), at=self._clock())
+    def _queued_call(self, call: Call) -> call_pools.QueuedCall:
+        return call_pools.QueuedCall(call=call, lease=self._lease(), at=self._clock())
 
-    def _execute(self, queued: QueuedCall, caller: Caller) -> None:
+    def _execute(self, queued: call_pools.QueuedCall, caller: call_pools.Caller) -> None:
         call, lease = queued.call, queued.lease
         dependency = dependency_of(call.run)
         caller.begin(call, self._clock())
@@ -292,14 +285,14 @@ class CallDispatcher:
         if lease is None or lease != self._lease():
             raise Unavailable("the lease was lost before the request was sent")
 
-    def _check_before_mutation(self, queued: QueuedCall) -> None:
+    def _check_before_mutation(self, queued: call_pools.QueuedCall) -> None:
         """Raise if the status lookup took so long that it is no longer safe to act on its result."""
         self._require_lease(queued.lease)
         within = queued.call.act_within
         if within is not None and self._clock() - queued.at >= within.total_seconds():
             raise Unavailable("the status lookup took so long that the idempotency key may have expired")
 
-    def _call_service(self, queued: QueuedCall) -> Answer | Exception:
+    def _call_service(self, queued: call_pools.QueuedCall) -> Answer | Exception:
         call = queued.call
         order_id = call.run.key.order_id
         try:
@@ -339,7 +332,7 @@ class CallDispatcher:
         self._telemetry.record_call(job, response, elapsed_s)
         self._deliver(job, response)
 
-    def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:
+    def _abandon(self, pool: call_pools.CallPool, caller: call_pools.Caller, now: float) -> None:
         elapsed_s = now - caller.started_at
         call = caller.abandon(now - self._limit(pool).timeout_s)
         if call is None:

@@ -21,17 +21,9 @@ from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
-from orderwright.entrypoints.web.dashboard import batch_shipping
+from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
-from orderwright.entrypoints.web.dashboard.pick_list import (
-    index,
-    list_parameters,
-    log_texts,
-    parcel_row,
-    requested_page,
-    shows_texts,
-)
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -44,13 +36,13 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
     query = context.services.runtime.queries.pick_list
     view = query.order(parse_id(order_id))
     state = require_parcel(view, number)
-    entry = packing_entry(view, number, query.keys(), reveal=shows_texts(context))
-    log_texts(context, [entry])
+    entry = packing_entry(view, number, query.keys(), reveal=pick_list.shows_texts(context))
+    pick_list.log_texts(context, [entry])
     data = {
         "state": state,
-        "parcel": parcel_row(entry),
+        "parcel": pick_list.parcel_row(entry),
         "packing": packing(state),
-        "shows_texts": shows_texts(context),
+        "shows_texts": pick_list.shows_texts(context),
         "warning": reason_not_to_ship(view, number),
     }
     return Page("parcel.html", data)
@@ -59,7 +51,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a short pick, a pickup or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    return Page(f"forms/{name}.html", {"parcel": parcel_row(parcel)})
+    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel)})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
@@ -69,8 +61,8 @@ def shipped_form(name: str, context: RequestContext, number: int, order_id: str)
     parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
     components = {line for bundle in parcel.bundles for line in bundle[4]}
     goods = [line for line in parcel.goods if line[0] not in components] + [bundle[:4] for bundle in parcel.bundles]
-    lines = parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
-    return Page(f"forms/{name}.html", {"parcel": parcel_row(parcel), "state": state, "lines": lines})
+    lines = pick_list.parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
+    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines})
 
 
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -146,7 +138,7 @@ def _confirm(
     warning: str = "",
 ) -> ViewResult:
     subject = f"Parcel {command.parcel} of order {command.order_id}"
-    done = Redirect(f"{subject} {outcome}.", "warehouse", list_parameters(context))
+    done = Redirect(f"{subject} {outcome}.", "warehouse", pick_list.list_parameters(context))
     return confirm_command(context, command, done, subject=subject, action=action, warning=warning)
 
 
@@ -154,7 +146,7 @@ def print_batch(kind: str, context: RequestContext) -> ViewResult:
     """Serve the `labels`, customs `forms` or `slips` of the selected parcels, or else of the pick list page."""
     parcels = context.request.args.getlist("parcel") or [
         f"{entry.order_id}/{entry.parcel}"
-        for entry, _, needs_label in requested_page(context).parcels
+        for entry, _, needs_label in pick_list.requested_page(context).parcels
         if {"labels": needs_label, "forms": entry.paper_forms, "slips": True}[kind]
     ]
     if not parcels:
@@ -230,7 +222,7 @@ def _optional_number(form: dict[str, str], name: str) -> int | None:
 
 
 ROUTES = (
-    Route("/warehouse", "warehouse", Role.LOOK, index),
+    Route("/warehouse", "warehouse", Role.LOOK, pick_list.index),
     Route("/ship-parcels/preview", "preview_shipping", Role.WAREHOUSE, batch_shipping.preview, "POST"),
     Route("/ship-parcels", "ship_parcels", Role.WAREHOUSE, batch_shipping.ship, "POST"),
     Route("/slips", "slips", Role.WAREHOUSE, partial(print_batch, "slips")),

@@ -21,14 +21,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from orderwright.application.locale_formatting import format_long_date, language_fallbacks, locale
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.infrastructure.gateways.mail.template_context import (
-    DEFAULTS,
-    EMAIL_SAMPLES,
-    OPTIONAL_EMAILS,
-    Variables,
-    build_context,
-    one_line,
-)
+from orderwright.infrastructure.gateways.mail import template_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
@@ -69,17 +62,17 @@ class EmailRenderer:
         self._language = self._validate_language(language)
         self._links = links or TrackingLinks()
 
-    def render(self, name: str, facts: Variables, *, order: str, to: str) -> RenderedEmail:
+    def render(self, name: str, facts: template_context.Variables, *, order: str, to: str) -> RenderedEmail:
         """Render the template `name` for a decoded order ID and a customer name (`to`), or raise `RenderError`."""
-        preferred = one_line(facts.get("language", "")) or self._language
+        preferred = template_context.one_line(facts.get("language", "")) or self._language
         language = self._select_language(name, preferred)
         locale_ = _select_locale(preferred, language)
         values = {
             "status_url": "",
-            **DEFAULTS.get(name, {}),
-            **build_context(facts, locale_, self._links),
-            "order": one_line(order),
-            "name": one_line(to),
+            **template_context.DEFAULTS.get(name, {}),
+            **template_context.build_context(facts, locale_, self._links),
+            "order": template_context.one_line(order),
+            "name": template_context.one_line(to),
             "shop": self._shop,
             "language": language,
             "direction": "rtl" if locale_.character_order == "right-to-left" else "ltr",
@@ -97,7 +90,7 @@ class EmailRenderer:
 
     def _validate_language(self, language: str) -> str:
         """Require all mandatory templates in the shop's language, instead of silently falling back to English."""
-        required = [name for name in EMAIL_SAMPLES if name not in OPTIONAL_EMAILS]
+        required = [name for name in template_context.EMAIL_SAMPLES if name not in template_context.OPTIONAL_EMAILS]
         missing = [
             name
             for name in required

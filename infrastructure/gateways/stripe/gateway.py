@@ -6,24 +6,8 @@ from typing import Literal, assert_never
 
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.outside import (
-    AuthorizePayment,
-    CapturePayment,
-    FindLostCalls,
-    ListedCall,
-    LostCall,
-    PaymentAnswer,
-    PaymentCaptured,
-    PaymentRefunded,
-    PaymentRequest,
-    PaymentState,
-    PaymentVoided,
-    Pending,
-    RefundPayment,
-    Refused,
-    VoidPayment,
-)
 from orderwright.infrastructure.gateways.stripe import (
     call_history,
     capture,
@@ -72,45 +56,45 @@ class StripeGateway:
         self._checkout_payments = CheckoutPayments(client, now)
         self._saved_methods = SavedPaymentMethods(client, now)
 
-    def authorize(self, request: AuthorizePayment) -> Authorization:
+    def authorize(self, request: outside.AuthorizePayment) -> Authorization:
         payment_method = parse_token(request.token)
         if isinstance(payment_method, SavedMethod):
             return self._saved_methods.charge(request, payment_method)
         return self._checkout_payments.accept(request, payment_method, self._saved_methods.charge)
 
-    def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
+    def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused | outside.Pending:
         return self._client.installation.reject_shared(request) or capture.capture(self._client, request, self._now())
 
-    def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending:
+    def void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused | outside.Pending:
         return self._client.installation.reject_shared(request) or void.void(self._client, request)
 
-    def refund(self, request: RefundPayment) -> PaymentRefunded | Refused | Pending:
+    def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused | outside.Pending:
         return self._client.installation.reject_shared(request) or refund.refund(self._client, request)
 
-    def inquire(self, request: PaymentRequest) -> PaymentAnswer | None:
+    def inquire(self, request: outside.PaymentRequest) -> outside.PaymentAnswer | None:
         """Look up the outcome of a request from object state and metadata; Stripe has no lookup by idempotency key.
 
         This works for as long as Stripe retains the payment.
         """
         match request:
-            case AuthorizePayment():
+            case outside.AuthorizePayment():
                 return self._find_authorization(request)
-            case CapturePayment():
+            case outside.CapturePayment():
                 return capture.find(self._client, request, self._now())
-            case VoidPayment():
+            case outside.VoidPayment():
                 return void.find(self._client, request)
-            case RefundPayment():
+            case outside.RefundPayment():
                 return refund.find(self._client, request)
             case _:
                 assert_never(request)
 
-    def read_payment(self, order_id: str, reference: str) -> PaymentState | None:
+    def read_payment(self, order_id: str, reference: str) -> outside.PaymentState | None:
         return payment_state.read(self._client, order_id, reference, self._now())
 
-    def list_calls(self, since: datetime) -> Iterator[ListedCall]:
+    def list_calls(self, since: datetime) -> Iterator[outside.ListedCall]:
         return call_history.list_calls(self._client, since)
 
-    def calls_of(self, request: FindLostCalls) -> Iterator[LostCall]:
+    def calls_of(self, request: outside.FindLostCalls) -> Iterator[outside.LostCall]:
         return call_history.calls_of(self._client, request, self._now())
 
     def list_events(self, since: datetime) -> Iterator[tuple[datetime, WebhookEvent]]:
@@ -151,7 +135,7 @@ class StripeGateway:
                 denied.append(name)
         return f"the Stripe key cannot read {', '.join(denied)}" if denied else ""
 
-    def _find_authorization(self, request: AuthorizePayment) -> Authorization | None:
+    def _find_authorization(self, request: outside.AuthorizePayment) -> Authorization | None:
         """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""
         payment_method = parse_token(request.token)
         if isinstance(payment_method, SavedMethod):

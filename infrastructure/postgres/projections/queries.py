@@ -12,23 +12,10 @@ from typing import Any
 from msgspec import convert
 from psycopg.sql import SQL
 
-from orderwright.application.projections import order_timeline
+from orderwright.application.projections import order_timeline, query_interface
 from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.query_interface import (
-    AttentionRow,
-    Decision,
-    DeliveryRow,
-    ListedOrder,
-    OrderFilter,
-    OverdueRow,
-    PeriodTotal,
-    Problem,
-    Rate,
-    StockRow,
-    Total,
-)
 from orderwright.domain.process.core.actions import Action
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
@@ -64,14 +51,16 @@ class ReadModelQueries:
         self._supplied = {"supplied": list(supplied)}
 
     def list_orders(
-        self, criteria: OrderFilter | None = None, *, limit: int = 50, before: int | None = None
+        self, criteria: query_interface.OrderFilter | None = None, *, limit: int = 50, before: int | None = None
     ) -> list[OrderSummary]:
         """Return orders, newest first. `before` is the last `placed_position` of the previous page."""
-        return [order.summary for order in self.page(criteria or OrderFilter(), limit=limit, before=before)]
+        return [
+            order.summary for order in self.page(criteria or query_interface.OrderFilter(), limit=limit, before=before)
+        ]
 
     def page(
-        self, criteria: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
-    ) -> list[ListedOrder]:
+        self, criteria: query_interface.OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
+    ) -> list[query_interface.ListedOrder]:
         """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
         rows: Sequence[Any] = ()
         with self._connection() as connection:
@@ -82,7 +71,10 @@ class ReadModelQueries:
                 ).fetchall()
                 if len(rows) == limit:
                     break
-        return [ListedOrder(OrderSummary(*row[:-1]), [Problem(*item) for item in row[-1]]) for row in rows]
+        return [
+            query_interface.ListedOrder(OrderSummary(*row[:-1]), [query_interface.Problem(*item) for item in row[-1]])
+            for row in rows
+        ]
 
     def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]:
         """Return (order ID, matched tracking number or "") for each matching event, newest first.
@@ -94,11 +86,11 @@ class ReadModelQueries:
             rows = connection.execute(_SEARCH, arguments, prepare=False)
             return [(parse_stream(stream)[1], matched) for stream, matched in rows]
 
-    def period_totals(self, start: datetime, end: datetime) -> list[PeriodTotal]:
+    def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
         with self._connection() as connection:
             rows = connection.execute(*period_totals(connection, start, end), prepare=False)
-            return [PeriodTotal(*row) for row in rows]
+            return [query_interface.PeriodTotal(*row) for row in rows]
 
     def count_backordered(self) -> int:
         """Return the number of orders that have backordered units."""
@@ -108,20 +100,22 @@ class ReadModelQueries:
 
     def attention(
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
-    ) -> list[AttentionRow]:
+    ) -> list[query_interface.AttentionRow]:
         """Return needs-attention items, newest first. `after` is the previous page's last (since, order ID, key)."""
         since, order, key = after or (None, "", "")
         rows = self._attention_rows("page", kind=kind, limit=limit, since=since, order=order, key=key, stalled=stalled)
-        return [AttentionRow._make([*row, convert(actions, tuple[Action, ...])]) for *row, actions in rows]
+        return [
+            query_interface.AttentionRow._make([*row, convert(actions, tuple[Action, ...])]) for *row, actions in rows
+        ]
 
     def attention_counts(self, *, stalled: bool) -> dict[str, int]:
         """Return the number of needs-attention items by kind."""
         return dict(self._attention_rows("counts", stalled=stalled))
 
-    def overdue_deliveries(self, today: date, sent_before: datetime) -> list[OverdueRow]:
+    def overdue_deliveries(self, today: date, sent_before: datetime) -> list[query_interface.OverdueRow]:
         """Return the deliveries with a date before `today`, and the undated transfers that left before `sent_before`."""
         rows = self._attention_rows("overdue_deliveries", today=today, sent_before=sent_before)
-        return [OverdueRow(*row) for row in rows]
+        return [query_interface.OverdueRow(*row) for row in rows]
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""
@@ -141,7 +135,7 @@ class ReadModelQueries:
         warehouse: str | None = None,
         after: tuple[str, str] | None = None,
         limit: int = 1000,
-    ) -> list[StockRow]:
+    ) -> list[query_interface.StockRow]:
         """Return stock levels. `after` is the last (warehouse, SKU) of the previous page."""
         after_warehouse, after_sku = after or (None, None)
         arguments = {
@@ -151,7 +145,7 @@ class ReadModelQueries:
             "after_sku": after_sku,
             "limit": limit,
         }
-        return [StockRow(*row) for row in self._rows("stock", arguments)]
+        return [query_interface.StockRow(*row) for row in self._rows("stock", arguments)]
 
     def deliveries(
         self,
@@ -161,13 +155,13 @@ class ReadModelQueries:
         delivery: str | None = None,
         after: tuple[str, str, str] | None = None,
         limit: int = 1000,
-    ) -> list[DeliveryRow]:
+    ) -> list[query_interface.DeliveryRow]:
         """Return incoming deliveries. `after` is the last (warehouse, SKU, delivery) of the previous page."""
         cursor = dict(zip(("after_warehouse", "after_sku", "after_delivery"), after or ("", "", ""), strict=True))
         arguments = {"sku": sku, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
         with self._connection() as connection:  # not prepared, because the filters determine the best index
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
-            return [DeliveryRow(*row) for row in rows]
+            return [query_interface.DeliveryRow(*row) for row in rows]
 
     def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies:
         """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""
@@ -204,22 +198,22 @@ class ReadModelQueries:
         statuses = [str(status)] if status else list(map(str, ReturnStatus))
         return list(self._rows("returns", {"statuses": statuses, "before": before, "limit": limit}))
 
-    def rates(self, minutes: int) -> list[Rate]:
+    def rates(self, minutes: int) -> list[query_interface.Rate]:
         """Return counts per minute, including the current minute and omitting minutes without activity."""
-        return [Rate(*row) for row in self._rows("rates", {"minutes": minutes})]
+        return [query_interface.Rate(*row) for row in self._rows("rates", {"minutes": minutes})]
 
-    def decisions(self, limit: int) -> list[Decision]:
+    def decisions(self, limit: int) -> list[query_interface.Decision]:
         """Return the audit log, newest first."""
-        return [Decision(*row) for row in self._rows("decisions", {"limit": limit})]
+        return [query_interface.Decision(*row) for row in self._rows("decisions", {"limit": limit})]
 
     def counts(self) -> dict[str, int]:
         """Return the order count of every stage, in pipeline order."""
         rows: dict[str, int] = dict(self._rows("counts", {}))
         return {stage: rows.get(stage, 0) for stage in STAGES}
 
-    def totals(self) -> list[Total]:
+    def totals(self) -> list[query_interface.Total]:
         """Return order counts and amounts by status, outcome and currency. Scans all orders."""
-        return [Total(*row) for row in self._rows("totals", {})]
+        return [query_interface.Total(*row) for row in self._rows("totals", {})]
 
     def _attention_rows(self, name: str, **arguments: object) -> Sequence[Any]:
         statement = _ATTENTION[name].format(**_ATTENTION)
