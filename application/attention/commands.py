@@ -9,8 +9,11 @@ from orderwright.application.commands.validation import required_note
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundSettled, SettleRefund
 from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, OrderView, process_stream
-from orderwright.domain.process.attention.order_problems import Item, money_owed, order_items, possible_unknown_skus
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment
+from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.stock.attention import possible_unknown_skus
 
 
 @dataclass(frozen=True, kw_only=True)

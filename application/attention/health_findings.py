@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from orderwright.application.attention.queries import AttentionItem, AttentionQuery
 from orderwright.application.doctor.findings import Finding, State
-from orderwright.domain.process.attention.order_problems import Kind
+from orderwright.domain.process.core.attention_item import Kind
 
 MAX_PROBLEMS_LISTED = 5
 

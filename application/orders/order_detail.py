@@ -35,12 +35,14 @@ from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.attention.order_problems import Item, order_items, possible_unknown_skus
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import after_erasure
+from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
+from orderwright.domain.process.stock.attention import possible_unknown_skus
 from orderwright.domain.values import OrderLine
 
 

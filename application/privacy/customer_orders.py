@@ -14,9 +14,9 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person
 from orderwright.domain.process import Policy, react
-from orderwright.domain.process.attention.order_problems import money_owed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
 from orderwright.domain.streams import order_id_of, order_stream
 

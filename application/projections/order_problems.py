@@ -18,7 +18,8 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
 from orderwright.domain.process import CommentAdded, DelayEmailPrepared, StepSucceeded
-from orderwright.domain.process.attention.order_problems import Item, Rule, items_of, order_rules
+from orderwright.domain.process.attention.order_problems import Rule, items_of, order_rules
+from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.shop_connection import ParcelReported, ShopOrderRead
 
 ROUTINE_EVENTS = frozenset(

@@ -21,9 +21,9 @@ from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldRele
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.attention.order_problems import money_owed
 from orderwright.domain.process.core.context import Changes, parcel_stock
 from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopRefundRecorded
+from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 
 ENDED = frozenset({"cancelled", "refunded", "trashed"})

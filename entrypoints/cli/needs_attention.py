@@ -16,7 +16,7 @@ from orderwright.entrypoints.cli.write_command_options import DryRun, Key, check
 
 if TYPE_CHECKING:
     from orderwright.application.attention.queries import AttentionItem
-    from orderwright.domain.process.attention.order_problems import Item
+    from orderwright.domain.process.core.attention_item import Item
 
 app = group("attention", "List, dismiss and settle order problems that need an operator.")
 
@@ -42,7 +42,7 @@ def list_items(
 ) -> None:
     """List all problems that need an operator, newest first, each with the recommended action."""
     from orderwright.application.attention.queries import MAX_LAG_S
-    from orderwright.domain.process.attention.order_problems import Kind
+    from orderwright.domain.process.core.attention_item import Kind
 
     if kind is not None and kind not in list(Kind):
         raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")

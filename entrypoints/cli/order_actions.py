@@ -138,7 +138,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
-    from orderwright.domain.process.attention.order_problems import money_owed
+    from orderwright.domain.process.payments.money_owed import money_owed
     from orderwright.domain.values import subtract_units
 
     next_at = time.monotonic() + REPORT_INTERVAL_S

@@ -20,7 +20,7 @@ from orderwright.application.ports.outgoing_webhooks import EndpointStatus
 from orderwright.application.ports.shop_store import ShopHealth
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import OrderwrightError
-from orderwright.domain.process.attention.order_problems import Kind
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.jobs import Step, StepQueueStats
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 

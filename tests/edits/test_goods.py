@@ -17,7 +17,8 @@ from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, Service, ShippingPolicy
 from orderwright.domain.personal import Person
-from orderwright.domain.process.attention.order_problems import Kind, order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from tests.custom_steps.shop import StepShop

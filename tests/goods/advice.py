@@ -4,8 +4,8 @@ from collections import Counter
 from dataclasses import replace
 
 from orderwright import commands as c
-from orderwright.domain.process.attention.order_problems import Kind
 from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.values import by_line
 from tests.clerk import Clerk, Facts
 from tests.goods.purchase import by_sku

@@ -11,7 +11,8 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
 from orderwright.domain.order import HoldReason, ShippingPolicy
-from orderwright.domain.process.attention.order_problems import Kind, order_items
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.returns.eligibility import units_of

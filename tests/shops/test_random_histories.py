@@ -13,7 +13,7 @@ import pytest
 
 from orderwright.commands import CancelOrder
 from orderwright.domain.errors import CommandRefused, Transient
-from orderwright.domain.process.attention.order_problems import Kind
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.bootstrap import shops
 from tests.servers.fake_shop import NotPossible
 from tests.shops.connected_shop import STAFF

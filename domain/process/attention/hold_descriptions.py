@@ -15,6 +15,7 @@ from orderwright.domain.process.core.actions import Action, ActionName, Advice, 
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
+from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund
@@ -108,12 +109,6 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
         due = to_charge(view, value)
         action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
     return action, (release, cancel)
-
-
-def is_unverified(view: OrderView) -> bool:
-    """Return whether the last authorization found a completed checkout whose payment cannot be verified."""
-    payment = view.payment
-    return payment.declined is not None and payment.decline_codes.get(payment.authorizations) in UNVERIFIED
 
 
 def _lack_of_warehouse(view: OrderView) -> str:

@@ -12,6 +12,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import returns
 from orderwright.domain.custom_steps import state as step_state
+from orderwright.domain.errors import Poison
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
@@ -46,6 +47,7 @@ from orderwright.domain.process.core.shop_connection import (
 from orderwright.domain.process.core.shop_connection import evolve as evolve_shop
 from orderwright.domain.returns import Returns
 from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream
+from orderwright.domain.values import Money
 
 OrderStreamEvent = (
     orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | returns.ReturnEvent | ProcessEvent
@@ -106,6 +108,17 @@ class OrderView(Struct, frozen=True, kw_only=True):
     returns: Returns = Returns()
     fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
     versions: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def placed(self) -> orders.OrderPlaced:
+        """The event that placed the order. Raises `Poison` if there is no such order."""
+        if self.order.placed is None:
+            raise Poison(f"{self.order_id}: there is no such order")
+        return self.order.placed
+
+    def money(self, amount: int) -> Money:
+        """Return an amount of minor units in the order's currency."""
+        return Money(amount=amount, currency=self.placed.total.currency)
 
     def paid_order_id(self) -> str:
         """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""

@@ -8,8 +8,8 @@ from collections import Counter
 from msgspec.structs import replace
 
 from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
-from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.money_owed import wait_for_payment
 from orderwright.domain.process.payments.refunds import refundable_units
 from orderwright.domain.process.returns import earlier_refunds, eligibility
 from orderwright.domain.returns import EarlierRefunds
@@ -18,42 +18,6 @@ from orderwright.domain.values import by_line
 _DEDUCT = "Deduct the earlier refund, unless it was for something else."
 _CHECK_SHOP = "First check that the shop has not refunded these goods."
 _NOT_CAPTURED = "The gateway has not captured all of these units, so Orderwright cannot refund them."
-
-
-def wait_for_payment(view: OrderView) -> Advice | None:
-    """Advise waiting while the payment provider may still return the money, or may already have returned it."""
-    show = (Action(ActionName.SHOW_ORDER, view.order_id),)
-    if view.payment.has_open_dispute():
-        return "Give nothing back until the dispute is decided, because a lost dispute pays the customer too.", show
-    if view.payment.needs_sync():
-        return "Give nothing back until a worker has read the payment from the payment provider.", show
-    return None
-
-
-def for_failed_refund(view: OrderView, settle: Action, number: int, *, is_replaced: bool) -> Advice:
-    """Advise on refund `number`. `is_replaced` means that the customer got some of it in another way."""
-    review = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
-    if _may_be_paid(view, number):
-        return "Do not pay it yourself, because the gateway may pay it. Retry or resolve its dead letter.", (review,)
-    if settle.amount and settle.amount.amount and (wait := wait_for_payment(view)):
-        return wait
-    if not is_replaced:
-        return "Retry its dead letter, or pay the customer another way and record it as settled.", (settle, review)
-    start = "Pay only the rest, then" if settle.amount and settle.amount.amount else "Do not pay it again:"
-    withdraw = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.UNRELATED_REFUND)
-    action = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."
-    return action, (settle, withdraw)
-
-
-def _may_be_paid(view: OrderView, number: int) -> bool:
-    """Return whether a part of the refund awaits the gateway's response, or a worker has yet to send it."""
-    pending = view.payment.open
-    open_job = pending.ordinal if pending and pending.operation == "refund" else 0
-    failed_jobs = {ordinal for step, _, ordinal in view.process.failed if step is Step.REFUND}
-    return any(
-        share.ordinal == open_job or (share.state == "owed" and share.ordinal not in failed_jobs)
-        for share in view.payment.refunds[number].shares.values()
-    )
 
 
 def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
-from orderwright.domain.process.attention.order_problems import Kind
+from orderwright.domain.process.core.attention_item import Kind
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler

@@ -13,7 +13,7 @@ from orderwright.application.queries.display_formatting import (
     spaced,
 )
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.attention.order_problems import Kind
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.job_descriptions import describe_job
 

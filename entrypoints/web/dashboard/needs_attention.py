@@ -7,7 +7,7 @@ from orderwright.application.attention.commands import DismissItem, SettleMoneyO
 from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.attention.order_problems import Item, Kind
+from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult

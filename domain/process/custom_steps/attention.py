@@ -1,0 +1,29 @@
+"""The needs-attention items for custom steps that were refused or timed out."""
+
+from collections.abc import Iterator
+
+from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.custom_steps import progress
+
+
+def stopped_step_items(view: OrderView) -> Iterator[Item]:
+    for task in progress.tasks(view):
+        run = task.run
+        if run.status in {"refused", "timed_out"} and not progress.withdrawal_cause(view, task):
+            outcome = "timed out" if run.status == "timed_out" else "was refused"
+            names = (ActionName.RETRY_STEP, ActionName.COMPLETE_STEP, ActionName.SKIP_STEP)
+            yield Item(
+                kind=Kind.CUSTOM_STEP,
+                key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
+                tag=f"step {task.label} {run.status.replace('_', ' ')}",
+                problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
+                action="Fix the cause and run the step again. You can also complete or skip it, or cancel the order.",
+                actions=tuple(
+                    Action(
+                        name, view.order_id, step=task.step.name, parcel=task.parcel, item=progress.step_key(view, task)
+                    )
+                    for name in names
+                ),
+            )

@@ -1,0 +1,165 @@
+"""The needs-attention items for an order's payment: shortfalls, disputes and fraud alerts. See also `money_owed.py`."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.outside import UNVERIFIED
+from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import fraud_alerts
+from orderwright.domain.process.payments.balance import balance, refund_limit, unexplained_external_refunds
+from orderwright.domain.process.payments.money_owed import wait_for_payment
+
+
+def shortfall_items(view: OrderView) -> Iterator[Item]:
+    if not unexplained_external_refunds(view, view.placed.total.currency):
+        return
+    money = balance(view)
+    if money.shortfall:
+        amount, key = view.money(money.shortfall), f"shortfall-{money.shortfall}"
+        cause = "lost in a dispute" if money.lost else "refunded at the provider"
+        yield Item(
+            kind=Kind.SHORTFALL,
+            key=key,
+            tag=f"{format_money(amount)} short",
+            problem=f"Goods shipped, but {format_money(amount)} was {cause}",
+            action="Recover the goods or the money, or accept the loss; then dismiss this item.",
+            actions=(dismiss_action(view, key),),
+            amount=amount,
+        )
+
+
+def dispute_items(view: OrderView) -> Iterator[Item]:
+    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+        if dispute.lost is None:
+            key = f"dispute-{number}-appeal-{dispute.appeals}" if dispute.appeals else f"dispute-{number}"
+            yield Item(
+                kind=Kind.DISPUTE,
+                key=key,
+                tag="disputed",
+                problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
+                action="Respond at the payment provider before its deadline, then dismiss this item.",
+                actions=(dismiss_action(view, key),),
+                amount=dispute.amount,
+            )
+
+
+def payment_check_items(view: OrderView) -> Iterator[Item]:
+    """Yield the open fraud alerts on shipped goods, and an unverified payment that a cancellation cannot refund."""
+    payment = view.payment
+    for number, (reference, alert) in enumerate(payment.fraud_alerts.items(), 1):
+        if alert.outcome or not view.handed_over():
+            continue
+        key = f"fraud-{number}"
+        problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
+        actions = [dismiss_action(view, key)]
+        if alert.kind == "review":
+            action = "Decide the review at the payment provider."
+            problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
+        elif wait_for_payment(view) or not refund_limit(view):
+            action = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
+        else:
+            action = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
+            actions.append(Action(ActionName.REFUND_ALL, view.order_id, then_dismiss=True))
+        yield Item(
+            kind=Kind.PAYMENT_CHECK,
+            key=key,
+            tag=f"fraud {alert.kind}",
+            problem=problem,
+            action=action,
+            actions=tuple(actions),
+        )
+    if is_unverified(view) and view.order.cancelled and not view.has_unshipped_goods() and not payment.references():
+        yield Item(
+            kind=Kind.PAYMENT_CHECK,
+            key="unverified-payment",
+            tag="payment not verified",
+            problem="The order was cancelled, but its checkout payment could not be verified and was not refunded",
+            action="Refund any payment at the payment provider, then dismiss this item.",
+            actions=(dismiss_action(view, "unverified-payment"),),
+        )
+
+
+def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
+    failed = view.payment.disputes_with_failed_refund()
+    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+        if dispute in failed:
+            key = f"dispute-{number}-refund"
+            yield Item(
+                kind=Kind.PAYMENT_CHECK,
+                key=key,
+                tag="dispute refund failed",
+                problem=(
+                    f"The payment provider resolved the dispute {reference} with a refund of "
+                    f"{format_money(dispute.amount)}, but that refund ({dispute.refund}) failed"
+                ),
+                action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
+                actions=(dismiss_action(view, key),),
+            )
+
+
+def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
+    """Yield the settled refunds that a lost dispute no longer pays. Staff may have paid them in full all the same."""
+    currency = view.placed.total.currency
+    for number, refund in view.payment.refunds.items():
+        if not refund.paid_by_disputes:
+            continue
+        amount = view.money(refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
+        if amount.amount > 0:
+            key = _appeal_key(number, amount.amount)
+            action, actions = wait_for_payment(view) or (
+                "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
+                (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
+            )
+            yield Item(
+                kind=Kind.PAYMENT_CHECK,
+                key=key,
+                tag=f"{format_money(amount)} may be owed",
+                problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
+                action=action,
+                actions=actions,
+                amount=amount,
+            )
+
+
+def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
+    """Yield the refunds whose item after a won appeal was dismissed, if that dispute has since been lost again."""
+    payment = view.payment
+    currency = view.placed.total.currency
+    for reference, dispute in payment.disputes.items():
+        if not (dispute.lost and dispute.appeals):
+            continue
+        if_won = replace(payment, disputes={**payment.disputes, reference: replace(dispute, lost=False)})
+        paid_if_won = if_won.replaced_by_disputes(currency)
+        for number, paid_again in (payment.replaced_by_disputes(currency) - paid_if_won).items():
+            listed = payment.refunds[number].paid_by_disputes - paid_if_won[number]
+            if _appeal_key(number, listed) in view.process.dismissed:
+                amount = view.money(min(listed, paid_again))
+                key = f"refunded-twice-{number}-{amount.amount}"
+                yield Item(
+                    kind=Kind.SHORTFALL,
+                    key=key,
+                    tag=f"{format_money(amount)} short",
+                    problem=f"A dispute was lost again, so {format_money(amount)} of refund {number} may be paid twice",
+                    action="If you paid it after the appeal, recover it or accept the loss. Then dismiss this item.",
+                    actions=(dismiss_action(view, key),),
+                    amount=amount,
+                )
+
+
+def _appeal_key(refund: int, amount: int) -> str:
+    return f"settled-refund-{refund}-{amount}"
+
+
+def collect_actions(view: OrderView) -> tuple[Action, ...]:
+    names = (ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, ActionName.WRITE_OFF_PAYMENT)
+    return tuple(Action(name, view.order_id) for name in names)
+
+
+def is_unverified(view: OrderView) -> bool:
+    """Return whether the last authorization found a completed checkout whose payment cannot be verified."""
+    payment = view.payment
+    return payment.declined is not None and payment.decline_codes.get(payment.authorizations) in UNVERIFIED

@@ -1,0 +1,186 @@
+"""The needs-attention items for money that the shop owes a customer, and the advice on how to pay it only once."""
+
+from collections.abc import Iterator, Sequence
+
+from orderwright.domain.money_formatting import format_money
+from orderwright.domain.payment.state import Share
+from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
+from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.events import Debt
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import balance, failed_external_refunds
+from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
+from orderwright.domain.process.shops.changes import open_conflicts
+from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.values import Money
+
+
+def money_owed(view: OrderView) -> list[Item]:
+    """Return the amounts that the shop owes and that an operator must pay manually."""
+    payers = " / ".join(part.by for part in view.placed.settled)
+    outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
+    overpaid, refund = balance(view).overpaid, "Refund that amount, or pay it another way and record it as settled."
+    return [
+        *_failed_refunds(view),
+        *_debt(view, "overpayment", overpaid, "to the customer, who paid more than the goods cost", refund),
+        *_debt(
+            view,
+            "external_refund",
+            failed_external_refunds(view),
+            "to the customer: a refund made at the provider failed",
+            "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled.",
+        ),
+        *_debt(
+            view,
+            "outside",
+            outside,
+            f"to {'the customer' if view.process.shop.last_read else payers} after a cancellation or refund",
+            _outside_advice(view),
+        ),
+    ]
+
+
+def _outside_advice(view: OrderView) -> str:
+    shop = view.process.shop
+    if view.process.shop_changes:
+        return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
+    if not shop.last_read:
+        return "Refund or credit it there, then record it as settled."
+    refunded, lowered = (format_money(view.money(n)) for n in (shop.refunded, shop.last_read.unrefundable))
+    advice = (
+        f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
+    )
+    if any(conflict.is_shipped for conflict in shop.conflicts):
+        advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
+    elif shop.last_read.unrefundable > max(0, view.process.settled.get("outside", 0) - shop.last_read.explained):
+        advice = (
+            f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
+            "or by transfer. Refund any rest in the shop, then record it as settled."
+        )
+    return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
+
+
+def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
+    """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
+    amount, key = view.money(total - view.process.settled.get(debt, 0)), f"{debt}-{total}"
+    if amount.amount > 0:
+        if debt == "outside":
+            is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
+        else:
+            is_certain = debt == "overpayment" or not view.payment.taken_back()
+        actions: tuple[Action, ...] = (
+            Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None),
+        )
+        if debt == "overpayment":
+            actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
+        if debt != "outside" and (wait := wait_for_payment(view)):
+            action, actions = wait
+        yield Item(
+            kind=Kind.MONEY_OWED,
+            key=key,
+            tag=f"{format_money(amount)} owed",
+            problem=f"{format_money(amount)} is owed {cause}",
+            action=action,
+            actions=actions,
+            amount=amount,
+            debt=debt,
+        )
+
+
+def _failed_refunds(view: OrderView) -> Iterator[Item]:
+    for number, refund in view.payment.refunds.items():
+        owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
+        codes = [
+            share.code or "see its dead letter"
+            for parcel, share in owed.items()
+            if share.state in {"refused", "bounced"}
+            or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
+        ]
+        if not codes:
+            continue
+        if any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
+            yield _unconfirmed_refund(view, number, [share.amount for share in owed.values()])
+            continue
+        first, *others = [share.amount for share in owed.values()]
+        unpaid = sum(others, first)
+        replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
+        amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
+        cause = f"refund {number} failed ({codes[0]})"
+        if replaced:
+            how = (
+                "returned by the provider or a lost dispute"
+                if view.payment.taken_back()
+                else "refunded at the provider"
+            )
+            cause += f", but {format_money(unpaid - amount)} of it was {how}"
+        settle = Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount)
+        action, actions = _failed_refund_advice(view, settle, number, is_replaced=replaced > 0)
+        yield Item(
+            kind=Kind.MONEY_OWED,
+            key=settle.item,
+            tag=f"{format_money(amount)} owed" if amount.amount else f"refund {number} not settled",
+            problem=f"{format_money(amount) if amount.amount else 'Nothing'} is owed to the customer: {cause}",
+            action=action,
+            actions=actions,
+            amount=amount,
+            debt=number,
+        )
+
+
+def _awaits_confirmation(view: OrderView, parcel: str, share: Share) -> bool:
+    return bool(reason_to_confirm(view, (Step.REFUND, fulfillment_number(parcel), share.ordinal)))
+
+
+def _unconfirmed_refund(view: OrderView, number: int, unpaid: Sequence[Money]) -> Item:
+    amount = sum(unpaid[1:], unpaid[0])
+    return Item(
+        kind=Kind.MONEY_OWED,
+        key=f"refund-{number}",
+        tag=f"{format_money(amount)} may be owed",
+        problem=f"Refund {number} of {format_money(amount)} may repeat a refund that was paid before the restore",
+        action="Compare it with the refunds at the provider. Withdraw it if it was paid; otherwise retry its dead letter.",
+        actions=(
+            Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number),
+            Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.REFUND_WAS_PAID),
+        ),
+        amount=amount,
+        debt=number,
+    )
+
+
+def wait_for_payment(view: OrderView) -> Advice | None:
+    """Advise waiting while the payment provider may still return the money, or may already have returned it."""
+    show = (Action(ActionName.SHOW_ORDER, view.order_id),)
+    if view.payment.has_open_dispute():
+        return "Give nothing back until the dispute is decided, because a lost dispute pays the customer too.", show
+    if view.payment.needs_sync():
+        return "Give nothing back until a worker has read the payment from the payment provider.", show
+    return None
+
+
+def _failed_refund_advice(view: OrderView, settle: Action, number: int, *, is_replaced: bool) -> Advice:
+    """Advise on refund `number`. `is_replaced` means that the customer got some of it in another way."""
+    review = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
+    if _may_be_paid(view, number):
+        return "Do not pay it yourself, because the gateway may pay it. Retry or resolve its dead letter.", (review,)
+    if settle.amount and settle.amount.amount and (wait := wait_for_payment(view)):
+        return wait
+    if not is_replaced:
+        return "Retry its dead letter, or pay the customer another way and record it as settled.", (settle, review)
+    start = "Pay only the rest, then" if settle.amount and settle.amount.amount else "Do not pay it again:"
+    withdraw = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.UNRELATED_REFUND)
+    action = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."
+    return action, (settle, withdraw)
+
+
+def _may_be_paid(view: OrderView, number: int) -> bool:
+    """Return whether a part of the refund awaits the gateway's response, or a worker has yet to send it."""
+    pending = view.payment.open
+    open_job = pending.ordinal if pending and pending.operation == "refund" else 0
+    failed_jobs = {ordinal for step, _, ordinal in view.process.failed if step is Step.REFUND}
+    return any(
+        share.ordinal == open_job or (share.state == "owed" and share.ordinal not in failed_jobs)
+        for share in view.payment.refunds[number].shares.values()
+    )

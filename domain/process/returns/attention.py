@@ -1,0 +1,104 @@
+"""The needs-attention items for lost parcels, open returns and cancelled replacements."""
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.returns import compensation_advice, earlier_refunds, eligibility
+from orderwright.domain.returns import ReturnStatus
+
+
+def undelivered_items(view: OrderView) -> Iterator[Item]:
+    """Yield lost and returned parcels until claims or refunds cover their goods, by line or by amount."""
+    parcels = {
+        n: parcel for n, parcel in sorted(view.fulfillments.items()) if parcel.undelivered and parcel.handed_over
+    }
+    if not parcels:
+        return
+    lines = {line.number: line for line in view.placed.lines}
+    refunded = earlier_refunds.refunded_by_line(view)
+    credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
+    approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
+    for number, parcel in parcels.items():
+        claimable = eligibility.claimable_units(view, number)
+        # A return that was approved while the parcel was in transit can wait for goods that the customer never got.
+        unresolved = eligibility.unclaimed_units(view, number) & sum(approved.values(), claimable)
+        units = unresolved - refunded
+        refunded -= unresolved
+        value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
+        if not units or (credit and credit >= value):
+            credit -= value
+            continue
+        if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
+            action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."
+            actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
+        else:
+            action, actions = compensation_advice.for_parcel(view, number, units)
+        dismiss = dismiss_action(view, f"parcel-{number}")
+        yield Item(
+            kind=Kind.UNDELIVERED,
+            key=f"parcel-{number}",
+            tag=f"parcel {number} {parcel.undelivered}",
+            problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
+            action=action,
+            actions=actions if dismiss in actions else (*actions, dismiss),
+            amount=view.money(value),
+        )
+
+
+def return_items(view: OrderView) -> Iterator[Item]:
+    for number, item in view.returns.by_number.items():
+        if item.label.error and item.outstanding():
+            key = f"return-{number}-label-{item.label.calls}"
+            yield Item(
+                kind=Kind.RETURN_LABEL,
+                key=key,
+                tag=f"return {number} has no label",
+                problem=f"The carrier rejected the label for return {number} ({item.label.error})",
+                action="Fix the cause and order it again, or send the customer another label and dismiss this item.",
+                actions=(Action(ActionName.BUY_RETURN_LABEL, view.order_id, number=number), dismiss_action(view, key)),
+            )
+        if item.status is ReturnStatus.REQUESTED:
+            units = as_ordered(view.placed.bundles, item.opened.units)
+            yield Item(
+                kind=Kind.RETURN,
+                key=f"return-{number}-requested",
+                tag=f"return {number} requested",
+                problem=f"Return {number} ({format_units(units)}) awaits a decision",
+                action="Approve or reject it.",
+                actions=(
+                    Action(ActionName.APPROVE_RETURN, view.order_id, number=number),
+                    Action(ActionName.REJECT_RETURN, view.order_id, number=number),
+                ),
+            )
+        elif item.status is ReturnStatus.RECEIVED:
+            arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
+            action, actions = compensation_advice.for_return(view, number)
+            yield Item(
+                kind=Kind.RETURN,
+                key=f"return-{number}-received",
+                tag=f"return {number} not settled",
+                problem=f"Return {number} is not settled, and {arrived} have arrived",
+                action=action,
+                actions=actions,
+            )
+
+
+def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
+    if owed := eligibility.cancelled_replacement_units(view):
+        names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
+        refund, resend, close = (Action(name, view.order_id) for name in names)
+        yield Item(
+            kind=Kind.RETURN,
+            key="replacement-cancelled",
+            tag="replacement cancelled",
+            problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
+            action="Refund the original payment, send another replacement, or record that nothing is owed.",
+            actions=(refund, resend, close, replace(close, when=Condition.NOT_CAPTURED)),
+        )

@@ -1,0 +1,98 @@
+"""The needs-attention items for goods that left unplanned, and for parcels that left with a voided label."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.attention import (
+    collect_actions,
+)
+from orderwright.domain.process.shipping import goods_checks
+from orderwright.domain.process.shipping.surplus import cancelled_surplus, reason_not_to_collect, unbilled_surplus
+from orderwright.domain.values import Units, common_units, subtract_units
+
+
+def shipped_after_cancel_items(view: OrderView) -> Iterator[Item]:
+    """Yield the parcels whose `SentAnyway` event has schema 1, which does not name the units."""
+    for number, parcel in view.fulfillments.items():
+        if parcel.sent_anyway and not (parcel.sent or parcel.delivered or parcel.undelivered):
+            yield Item(
+                kind=Kind.SHIPPED_AFTER_CANCEL,
+                key=f"unbilled-{number}",
+                tag="shipped after cancellation",
+                problem=f"Parcel {number} shipped after cancellation and is not paid",
+                action="Recall the parcel and record the outcome.",
+                actions=(*_record_outcome(view, number), dismiss_action(view, f"unbilled-{number}")),
+            )
+
+
+def surplus_items(view: OrderView) -> Iterator[Item]:
+    """Yield the goods that left unpaid, until they are charged, in a return, lost, or the item is dismissed."""
+    for number, units in unbilled_surplus(view).items():
+        parcel = view.fulfillments[number]
+        if parcel.undelivered == "lost":
+            continue
+        action = "Take the goods back with a return."
+        actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
+        if any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments):
+            action += " Do not charge for them before you have reshipped or refunded the units that did not ship."
+        elif number in cancelled_surplus(view):
+            action = "Charge for the goods, or take them back with a return."
+            actions = [*(way for way in collect_actions(view) if _can_collect_surplus(view, way)), *actions]
+        key = goods_checks.unbilled_key(view, number)
+        if not subtract_units(units, goods_checks.added_units(parcel)):
+            action += " They were added late, so if the parcel lacked them, dismiss this item instead."
+            actions.append(
+                replace(dismiss_action(view, key), parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS)
+            )
+        cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
+        yield Item(
+            kind=Kind.SHIPPED_AFTER_CANCEL,
+            key=key,
+            tag=f"shipped {cause}",
+            problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
+            action=f"{action} If you counted the order's unpaid SKUs while they were packed, count them again.",
+            actions=(*actions, dismiss_action(view, key), *_surplus_recounts(view)),
+        )
+
+
+def voided_label_items(view: OrderView) -> Iterator[Item]:
+    for number, parcel in view.fulfillments.items():
+        if parcel.voided and parcel.under_way():
+            yield Item(
+                kind=Kind.VOIDED_LABEL,
+                key=f"voided-label-{number}",
+                tag=f"parcel {number} label voided",
+                problem=f"Parcel {number} is reported as shipped, but its label was voided at the provider",
+                action="Find out whether it left with another label, then record whether it arrived.",
+                actions=(
+                    Action(ActionName.SHOW_ORDER, view.order_id),
+                    *_record_outcome(view, number),
+                    dismiss_action(view, f"voided-label-{number}"),
+                ),
+            )
+
+
+def _record_outcome(view: OrderView, parcel: int) -> tuple[Action, ...]:
+    names = (ActionName.RECORD_RETURNED, ActionName.RECORD_LOST, ActionName.RECORD_DELIVERED)
+    return tuple(Action(name, view.order_id, parcel=parcel) for name in names)
+
+
+def _can_collect_surplus(view: OrderView, action: Action) -> bool:
+    return not reason_not_to_collect(view, charge=action.name is ActionName.CHARGE_AGAIN)
+
+
+def _surplus_recounts(view: OrderView) -> Iterator[Action]:
+    """Yield the counts for all of the order's parcels, because one charge or return resolves all their items."""
+    by_warehouse = defaultdict[str, list[Units]](list)
+    for number, units in unbilled_surplus(view).items():
+        parcel = view.fulfillments[number]
+        if parcel.created and not parcel.is_untracked():
+            by_warehouse[parcel.created.warehouse] += units
+    for warehouse, counted in by_warehouse.items():
+        yield from goods_checks.recounts(warehouse, counted)

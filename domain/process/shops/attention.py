@@ -1,0 +1,58 @@
+"""The needs-attention items for orders that differ from the online shop."""
+
+from collections.abc import Iterator
+
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.events import ShopChange
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, open_conflicts
+
+
+def change_items(view: OrderView) -> Iterator[Item]:
+    """Yield the changes made in the shop, unless the order was cancelled before anything shipped."""
+    for number, change in enumerate((event.change for event in view.process.shop_changes if event.needs_review), 1):
+        key = f"shop-{number}"
+        action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
+        actions = [dismiss_action(view, key)]
+        if not can_still_ship(view):
+            if not has_shipped(view):
+                return
+            action = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
+        elif change in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.FULFILLED}:
+            action = "Cancel it here too. To ship it anyway, release its hold and dismiss this item."
+            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
+        yield Item(
+            kind=Kind.SHOP_CHANGE,
+            key=key,
+            tag=f"{change.label} in the shop",
+            problem=f"The order was {change.label} in the shop after its import",
+            action=action,
+            actions=tuple(actions),
+        )
+
+
+def conflict_items(view: OrderView) -> Iterator[Item]:
+    for key, conflict in open_conflicts(view).items() if view.process.shop.conflicts else ():
+        action = "Compare the order with the shop, correct either side, then dismiss this item."
+        actions = [dismiss_action(view, key)]
+        if conflict.hold and can_still_ship(view) and conflict.is_shipped:
+            action = (
+                "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
+                f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
+            )
+            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
+            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
+        elif conflict.hold and can_still_ship(view):
+            action = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
+            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
+            actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
+        problem = conflict.description[0].upper() + conflict.description[1:]
+        yield Item(
+            kind=Kind.SHOP_CHANGE,
+            key=key,
+            tag="differs from the shop",
+            problem=problem,
+            action=action,
+            actions=tuple(actions),
+        )

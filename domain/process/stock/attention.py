@@ -1,0 +1,40 @@
+"""The needs-attention items for backorders that no warehouse can fill."""
+
+from collections.abc import Mapping
+
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.order_view import OrderView
+
+
+def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None = None) -> dict[str, Item]:
+    """Return, by backordered SKU, the item that the order has if the stock read model does not know that SKU."""
+    skus = [backorder.units.sku for backorder in view.order.backorders if backorder.units.quantity]
+    items = {sku: unknown_sku_item(view.order_id, sku, (suppliers or {}).get(sku, "")) for sku in skus}
+    return {sku: item for sku, item in items.items() if item.key not in view.process.dismissed}
+
+
+def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
+    """Describe an order's backorder of a SKU that no warehouse knows, or only a `supplier`. Both IDs are encoded."""
+    expect, dismiss = Action(ActionName.EXPECT_STOCK, sku=sku), Action(ActionName.DISMISS, order_id, item=f"sku-{sku}")
+    if supplier:
+        return Item(
+            kind=Kind.UNKNOWN_SKU,
+            key=f"sku-{sku}",
+            tag="cannot ship",
+            problem=(
+                f"No warehouse can ship {decode_id(sku)} for this order: only {supplier} has it, but it lacks the rest "
+                "of the bundle or may not ship the order"
+            ),
+            action="Receive or expect the SKU at a warehouse that tracks its stock, or cancel what cannot ship.",
+            actions=(expect, Action(ActionName.CANCEL_ORDER, order_id), dismiss),
+        )
+    return Item(
+        kind=Kind.UNKNOWN_SKU,
+        key=f"sku-{sku}",
+        tag="unknown SKU",
+        problem=f"The order waits for {decode_id(sku)}, which no warehouse has ever received or expected",
+        action="If the SKU is mistyped, swap it or cancel its units. Otherwise receive or expect the SKU.",
+        actions=(Action(ActionName.SWAP_SKU, order_id, sku=sku), expect, dismiss),
+    )
