@@ -5,6 +5,7 @@ from the edit. A waiting order claims all units that it lacks, unless a hold or 
 """
 
 from collections import Counter
+from datetime import date
 from itertools import product
 from typing import NamedTuple
 
@@ -58,17 +59,47 @@ class Backorders:
                 if order_id not in self.queues[sku]:
                     self.queues[sku].append(order_id)
         before = previous if is_one_change else self.orders
-        waiting = [order_id for order_id, order in self.orders.items() if order.lacks and not order.is_stopped]
-        return [text for order_id in waiting for text in self._violations(order_id, before)]
+        return [text for order_id in self.waiting() for text in self._violations(order_id, before)]
 
-    def _violations(self, order_id, before):
+    def waiting(self):
+        return [order_id for order_id, order in self.orders.items() if order.lacks and not order.is_stopped]
+
+    def earliest_day(self, order_id, deliveries):
+        """Return the first day on which the stock covers this order and the older ones, or `date.max` if none does."""
+        needed = _goods(self.orders[order_id].lacks) + self._claimed(order_id)
+        supply = Counter({sku: _total(self.free, sku) for sku in SKUS})
+        for truck in sorted(deliveries, key=lambda truck: truck.day):
+            supply[truck.sku] += truck.units
+            if needed <= supply:
+                return truck.day
+        return date.max
+
+    def has_exact_day(self, order_id, deliveries):
+        """Return whether the date must be the earliest day.
+
+        It may be later if an order needs several units at once, and they can lie in different warehouses.
+        """
         order = self.orders[order_id]
+        if order.policy is ShippingPolicy.PARTIAL and not order.lacks.keys() & BUNDLES.keys():
+            return True
+        shelves = {*self.free, *((truck.warehouse, truck.sku) for truck in deliveries)}
+        return len({warehouse for warehouse, sku in shelves if sku in _goods(order.lacks)}) == 1
+
+    def _claimed(self, order_id):
+        """Return what older orders claim of the SKUs that this order lacks."""
         claimed = Counter()
-        taken = Counter()
-        for sku in _goods(order.lacks):
+        for sku in _goods(self.orders[order_id].lacks):
             position = self.queues[sku].index(order_id)
             older = [self.orders[other] for other in self.queues[sku][:position]]
             claimed[sku] = sum(_goods(other.lacks)[sku] for other in older if not other.is_stopped)
+        return claimed
+
+    def _violations(self, order_id, before):
+        order = self.orders[order_id]
+        claimed = self._claimed(order_id)
+        taken = Counter()
+        for sku in _goods(order.lacks):
+            position = self.queues[sku].index(order_id)
             for newer in self.queues[sku][position + 1 :]:
                 taken += _gain(before.get(newer), self.orders[newer], sku)
         lacks_claimed_units = any(_total(self.free, sku) < claimed[sku] + _goods(order.lacks)[sku] for _, sku in taken)

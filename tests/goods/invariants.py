@@ -4,9 +4,10 @@ Each function yields violations. The first word of a violation names the invaria
 """
 
 from collections import Counter
-from datetime import timedelta
+from datetime import date, timedelta
 from itertools import product
 
+from orderwright.application.engine.promise_reader import PromiseReader
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
@@ -16,6 +17,7 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.returns import Resolution
 from orderwright.domain.values import by_line
 from tests.goods.purchase import SKUS, by_sku, ordered
@@ -28,6 +30,7 @@ def after_action(model):
     """Check what holds whenever the worker is idle. An order is checked again only after it or its boxes change."""
     yield from (f"dead letter: {job}" for job in model.shop.store.runs() if job.state == "dead")
     yield from _incoming_stock(model)
+    yield from _promise_dates(model)
     for purchase in model.purchases.values():
         view = model.shop.view(purchase.order_id)
         boxes = [box for box in model.boxes if box.order_id == view.order_id]
@@ -53,13 +56,23 @@ def of_waiting_payment(before, after, edit):
 
 
 def of_price_change(before, after):
-    """A new price must keep the parcels, and raise no question about them."""
-    if blocks(before, "allocate"):
-        return  # the edit repeats the custom step, which may now finish and let the order allocate more
-    if _waiting_parcels(before) != _waiting_parcels(after):
-        yield f"edit: {after.order_id} had {_waiting_parcels(before)}, and now has {_waiting_parcels(after)}"
+    """A new price must keep the parcels, and raise no question about them.
+
+    The edit repeats a custom step that waits. If the step now finishes, the order may allocate more units.
+    """
+    had = _allocated(before)
+    has = _allocated(after)
+    has_resumed = blocks(before, "allocate") and not blocks(after, "allocate")
+    if had - has or (has - had and not has_resumed):
+        yield f"edit: {after.order_id} had {dict(had)}, and now has {dict(has)}"
     if len(_goods_items(after)) > len(_goods_items(before)):
         yield f"edit: a new price of {after.order_id} led to {[item.problem for item in _goods_items(after)]}"
+
+
+def of_batch_shipment(box, parcel):
+    """A batch may ship only a box that has the goods of its parcel."""
+    if parcel.stood_down or box.goods != by_sku(parcel.units):
+        yield f"batch: {box} shipped in place of {dict(by_sku(parcel.units))}"
 
 
 def unlisted_stock_errors(model):
@@ -129,12 +142,14 @@ def _goods_items(view):
     return [item for item in order_items(view) if item.kind in GOODS_KINDS]
 
 
-def _waiting_parcels(view):
-    return {
-        number: (parcel.created.warehouse, dict(by_sku(parcel.units)))
-        for number, parcel in view.fulfillments.items()
-        if parcel.created.warehouse and not (parcel.stood_down or parcel.has_left())
-    }
+def _allocated(view):
+    """Return the units of the waiting parcels by (parcel, warehouse, SKU)."""
+    allocated = Counter()
+    for number, parcel in view.fulfillments.items():
+        if not (parcel.stood_down or parcel.has_left()):
+            for sku, units in by_sku(parcel.units).items():
+                allocated[number, parcel.created.warehouse, sku] = units
+    return allocated
 
 
 def _parcels(model, purchase, view):
@@ -180,12 +195,12 @@ def _shipments(model, purchase, view, boxes):
 
 
 def _charges(model, purchase, view):
-    """An edit is charged at most its approved amount, and the order's own payment only for goods that have shipped."""
+    """An edit is charged exactly its price, and the order's own payment only for goods that have shipped."""
     captures = [row for row in model.shop.ledger("captures") if row["order_id"] == view.order_id]
     for edit in purchase.edits:
         charged = sum(row["amount"] for row in captures if f":surcharge-{edit.number}:" in row["key"])
-        if charged > (0 if edit.is_cash else edit.due):
-            yield f"amount: edit {edit.number} of {view.order_id} was charged {charged}, but costs {edit.due}"
+        if charged != edit.to_capture or (charged and edit.is_cash):
+            yield f"amount: edit {edit.number} of {view.order_id} was charged {charged}, but costs {edit.to_capture}"
     billed = _billed(view)
     charged = sum(row["amount"] for row in captures if ":surcharge-" not in row["key"])
     if billed.keys() <= purchase.lines.keys() and charged > (0 if purchase.paid else purchase.value(billed)):
@@ -238,6 +253,21 @@ def _incoming_stock(model):
         actual = {truck.delivery: truck.units for truck in _trucks_to(model, (warehouse, sku))}
         if recorded != actual:
             yield f"incoming: {warehouse} expects {recorded} of {sku}, but {actual} are on their way"
+
+
+def _promise_dates(model):
+    """The date of a waiting order must follow from the backorder rule and the announced deliveries."""
+    deliveries = [truck for truck in model.trucks if truck.day and truck.units]
+    waiting = model.backorders.waiting()
+    if not (deliveries and waiting):
+        return
+    reader = PromiseReader(model.shop.store, model.shop.store.stock, PromiseRules(warehouses=WAREHOUSES))
+    promises = reader.promises([model.shop.view(order_id) for order_id in waiting])
+    for order_id, promise in zip(waiting, promises, strict=True):
+        promised = promise.expected_on or date.max
+        earliest = model.backorders.earliest_day(order_id, deliveries)
+        if promised < earliest or (promised > earliest and model.backorders.has_exact_day(order_id, deliveries)):
+            yield f"promise: {order_id} is promised for {promise.expected_on}, but its units arrive on {earliest}"
 
 
 def _stock_report(model):

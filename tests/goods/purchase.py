@@ -45,13 +45,19 @@ class Line:
 
 @dataclass
 class Edit:
-    """A requested edit. The customer has approved `due` for it, and has paid that in cash if `is_cash`."""
+    """A requested edit. The customer has approved `due` for it, and has paid that in cash if `is_cash`.
+
+    A cancellation can lower the price. `to_authorize` is the price at the time of the edit's authorization, and
+    `to_capture` is the same amount, unless nothing was due any more at the time of the capture.
+    """
 
     number: int
     removed: Counter[int]
     added: dict[int, Line]
     due: int = 0
     is_cash: bool = False
+    to_authorize: int = 0
+    to_capture: int = 0
 
 
 @dataclass
@@ -106,7 +112,7 @@ class Purchase:
 
     def due_for(self, view, edit):
         """Return what the edit costs beyond the amount that the customer has approved."""
-        kept = self.kept(view)
+        kept = self.kept(view) - ordered(view, view.order.cancelling_units)
         value = self.value(kept - edit.removed, edit.added)
         return max(0, value - max(self.approved, self.value(kept)))
 
@@ -114,6 +120,16 @@ class Purchase:
         self.edits.append(edit)
         self.pending = edit
         self.cash += edit.due if edit.is_cash else 0
+
+    def price_payment(self, view, operation):
+        """Work out the amount of the pending edit's `authorize` or `capture` call, which the gateway gets now."""
+        self.follow(view)
+        edit = self.pending
+        due = min(edit.due, self.due_for(view, edit))
+        if operation == "authorize":
+            edit.to_authorize = due
+        elif due:
+            edit.to_capture = edit.to_authorize
 
     def follow(self, view):
         """Take over the pending edit once Orderwright has applied it, and note the first authorization."""
@@ -124,9 +140,7 @@ class Purchase:
         if status == "applied":
             self.lines |= edit.added
             self.may_cancel += edit.removed
-            surcharge = view.payment.surcharges.get(edit.number)  # a cancellation in between can lower it
-            charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
-            paid = edit.due if edit.is_cash else min(edit.due, charged)
+            paid = edit.due if edit.is_cash else edit.to_capture
             self.approved += paid
             self.paid_for_edits += paid
         for part in view.order.placed.lines:

@@ -12,12 +12,13 @@ needs-attention list and staff ship all that is still wanted. `invariants.py` co
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import date, timedelta
 from itertools import product
 from random import Random
 
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
+from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
 from orderwright.application.submission import OrderSubmission
 from orderwright.domain import outside
 from orderwright.domain.bundles import ordered_lines
@@ -67,6 +68,9 @@ ACTIONS = {
     "report": 2,
     "scan": 1,
     "clerk": 2,
+    "ship_batch": 2,
+    "hold_briefly": 1,
+    "mistype_receipt": 1,
 }
 """The methods of `Warehouse` that a seed chooses from, with their weights. Each returns whether it took effect."""
 
@@ -108,6 +112,7 @@ class Truck:
     origin: str = ""
     parts: int = 0
     is_written_off: bool = False
+    day: date | None = None
 
 
 class Warehouse:
@@ -135,13 +140,15 @@ class Warehouse:
         self.effects = Counter[str]()
         self.log = [f"staff {'scan' if self.scans_boxes else 'do not scan'} boxes; steps: {', '.join(self.shop.steps)}"]
         self.desk = Desk(self)
+        self._call_service = self.shop.world.call
+        self.shop.world.call = self._price_and_call
 
-    def run(self, steps=STEPS):
+    def run(self, steps=STEPS, actions=ACTIONS):
         """Play a history and return its violations. Each seed stresses some actions, and has more or less stock."""
-        weights = [weight * self.random.choice([1, 1, 3]) for weight in ACTIONS.values()]
+        weights = [weight * self.random.choice([1, 1, 3]) for weight in actions.values()]
         opening = ["receive_delivery"] * self.random.randint(1, 4) + ["submit"]
         try:
-            for name in opening + self.random.choices(list(ACTIONS), weights, k=steps):
+            for name in opening + self.random.choices(list(actions), weights, k=steps):
                 self.effects[name] += bool(getattr(self, name)())
                 self.require(invariants.after_action(self))
             self._empty_the_docks()
@@ -263,6 +270,18 @@ class Warehouse:
         reason = self.random.choice(["OTHER", "OTHER", "HIGH_RISK_OF_FRAUD"])
         return purchase and self.do(c.HoldOrder(purchase.order_id, reason=reason))
 
+    def hold_briefly(self):
+        """Hold and release an order several times. The worker runs after only some of these commands."""
+        if not (purchase := self._open_purchase()):
+            return False
+        for _ in range(self.random.randint(1, 3)):
+            for command in (c.HoldOrder, c.ReleaseOrder):
+                self.is_worker_paused = self.random.random() < 0.5
+                self.do(command(purchase.order_id, reason="OTHER"))
+        self.is_worker_paused = False
+        self.work()
+        return True
+
     def release(self):
         holds = [
             (view.order_id, hold.reason)
@@ -305,9 +324,21 @@ class Warehouse:
 
     def expect(self):
         truck = Truck(f"po{len(self.log)}", *self._shelf(), self.random.randint(1, 6))
-        day = self.shop.store.now().date() + timedelta(days=self.random.randint(0, 9))
-        self.trucks.append(truck)
-        return self._retry(c.ExpectStock(truck.warehouse, truck.sku, truck.units, delivery=truck.delivery, date=day))
+        truck.day = self.shop.store.now().date() + timedelta(days=self.random.randint(0, 9))
+        return self._announce(truck)
+
+    def mistype_receipt(self):
+        """Receive all of a delivery although only one unit has arrived, and correct that as the manual says."""
+        if not (trucks := [truck for truck in self.trucks if truck.day and truck.units > 1]):
+            return False
+        truck = self.random.choice(trucks)
+        rest = Truck(f"{truck.delivery}-rest", truck.warehouse, truck.sku, truck.units - 1, day=truck.day)
+        self.is_worker_paused = True
+        self._unload(truck, truck.warehouse, truck.units)
+        self.shelves[rest.warehouse, rest.sku] -= rest.units
+        self.do(c.AdjustStock(rest.warehouse, rest.sku, -rest.units, reason="mistyped"), may_fail=False)
+        self.is_worker_paused = False
+        return self._announce(rest)
 
     def transfer(self):
         if not (stocked := sorted(+self.shelves)):
@@ -456,6 +487,22 @@ class Warehouse:
         box.left = True
         self.log.append(f"leave {box}")
         return True
+
+    def ship_batch(self):
+        """Ship all boxes in one batch without looking into them. The batch must skip those with wrong contents."""
+        boxes = [box for box in self.boxes if not box.left]
+        shipper = BatchShipper(handler=self.shop.handler, actor="staff")
+        plans = shipper.plan([Shipment(order_id=box.order_id, parcel=box.number) for box in boxes])
+        for box, plan in zip(boxes, plans, strict=True):
+            self.log.append(f"batch with {box}: {plan.skipped or plan.result.status}")
+            if plan.result.applied:
+                self.require(invariants.of_batch_shipment(box, self.parcel(box)))
+                shipper.ship(plan)
+                box.left = True
+                box.reported = True
+        self.was_disturbed = True
+        self.work()
+        return any(box.left for box in boxes)
 
     def report(self, box=None):
         if not (box := box or self._box(lambda box: box.left and not box.reported)):
@@ -610,6 +657,14 @@ class Warehouse:
         if is_applied and is_price_change and not is_disturbed:
             self.require(invariants.of_price_change(before, after))
         return is_applied
+
+    def _price_and_call(self, request, **options):
+        """Forward a call of the worker. For the payment of an edit, the model takes only the moment from the call."""
+        if isinstance(request, outside.AuthorizePayment | outside.CapturePayment) and ":surcharge-" in request.key:
+            order_id = request.key.partition(":")[0]
+            operation = "authorize" if isinstance(request, outside.AuthorizePayment) else "capture"
+            self.purchases[order_id].price_payment(self.shop.view(order_id), operation)
+        return self._call_service(request, **options)
 
     def _price_edit(self, purchase, view, swaps, additions, remove):
         """Work out an edit's lines and price. Without a new amount, the swapped units keep their price."""
@@ -772,6 +827,12 @@ class Warehouse:
         self.count_sheets.append((count, self.unnoticed[shelf]))
         self.log.append(f"write down {_describe(count)}")
         return True
+
+    def _announce(self, truck):
+        self.trucks.append(truck)
+        return self._retry(
+            c.ExpectStock(truck.warehouse, truck.sku, truck.units, delivery=truck.delivery, date=truck.day)
+        )
 
     def _cancel_delivery(self, truck, *, lost):
         truck.is_written_off = bool(lost)

@@ -157,6 +157,18 @@ def test_a_released_order_comes_first_again_before_its_job_runs(shop):
     assert shop.served("held", "later") == ["held"]
 
 
+def test_an_order_resumes_at_once_after_many_quick_holds_and_releases(shop):
+    shop.buy("o1", cup=1)
+    for number in range(60):
+        with shop.delaying(*["o1"] * (number % 2)):
+            shop.do(c.HoldOrder("o1"))
+            shop.do(c.ReleaseOrder("o1"))
+    shop.do(c.HoldOrder("o1"))
+    shop.fill(cup=1)
+    shop.do(c.ReleaseOrder("o1"))
+    assert shop.served("o1") == ["o1"]
+
+
 def test_a_hold_right_after_a_release_passes_the_stock_on(shop):
     shop.buy("o1", cup=1)
     shop.buy("later", cup=1)
