@@ -22,6 +22,7 @@ from orderwright.domain.process.stock import allocation, promise_dates, stock_lo
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.goods.warehouse import ACTIONS, Warehouse
 
+SLOW_SEEDS = [*range(6, 30), 2030]
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
 """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
 
@@ -45,7 +46,7 @@ def is_found(invariant, known_seed):
     return False
 
 
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(6, 30))])
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed)
     assert not violations, "\n".join([*model.log, *violations])
@@ -97,7 +98,7 @@ def ignore_cancellations(view, edit):
         (scheduling, "owed_surplus", lambda _view: {}, "twice", 14),
         (departures, "_unplanned_units", lambda *_: (), "twice", 6),
         (departures, "_deduct_unplanned", lambda *_: (), "stock", 13),
-        (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 0),
+        (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
         (Order, "is_incomplete", lambda _order: False, "incomplete", 5),
         (tracking, "_since_purchase", keep_old_status, "missing", 0),
         (allocation, "request_check", lambda *_: (), "missing", 6),
@@ -108,16 +109,16 @@ def ignore_cancellations(view, edit):
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
         (allocation, "_place", lambda *_: None, "overtaken", 5),
-        (edits, "payment_must_wait", lambda _view: False, "early", 0),
+        (edits, "payment_must_wait", lambda _view: False, "early", 2018),
         (edits, "_spare", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),
         (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit", 1),
-        (goods_checks, "_claims", lambda *_: [], "missing", 0),
+        (goods_checks, "_claims", lambda *_: [], "missing", 2014),
         (DismissItem, "decide", lambda *_: (), "advice", 0),
         (tracking, "_since_purchase", keep_old_scans, "outcome", 1),
-        (edits, "amount_due", ignore_cancellations, "amount: edit", 0),
-        (batch_shipping, "change_to_check", lambda *_: "", "batch", 0),
+        (edits, "amount_due", ignore_cancellations, "amount: edit", 2027),
+        (batch_shipping, "change_to_check", lambda *_: "", "batch", 2011),
         (promise_dates.Supply, "until", lambda supply, _day: supply.unallocated, "promise", 18),
         (promise_reader, "Place", lambda _ahead, own: promise_dates.Place(promise_dates.Queued(), own), "promise", 18),
     ],
@@ -131,7 +132,7 @@ def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, s
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "seed"),
     [
-        (stock_losses, "rest_of_bundles", lambda *_: (), 0),
+        (stock_losses, "rest_of_bundles", lambda *_: (), 2003),
         (warehouse_selection, "_allocate_with_bundles", allocate_components_separately, 0),
     ],
 )
