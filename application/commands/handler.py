@@ -111,6 +111,7 @@ class CommandHandler:
     def _on_order(
         self, command: OrderCommand, key: str, meta: Meta, expect: Effect | None, *, dry_run: bool
     ) -> CommandResult:
+        """Make one attempt: answer a repeated request from the history, or else decide and append."""
         view, history = self._load(encode_id(command.order_id))
         earlier = find_earlier(command, key, history)
         linked = read_replacements(self.store, view) if command.links_replacements else {}
@@ -161,13 +162,16 @@ class CommandHandler:
         expect: Effect | None,
         own: set[str],
     ) -> CommandResult:
+        """Decide and append. A command that needs stock or linked orders does so in a transaction that locks them."""
         target: TransactionalStore | StockTransaction = self.store
         read = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
-        streams, orders = sorted(own.union(read)), [view.order_id, *context.linked]
+        streams = sorted(own.union(read))
         with ExitStack() as stack:
             if streams or context.linked:
                 cache = self._read_stock(streams, dry_run=context.dry_run)
-                target = transaction = stack.enter_context(self.store.transaction())
+                transaction = stack.enter_context(self.store.transaction())
+                target = transaction
+                orders = [view.order_id, *context.linked]
                 context = structs.replace(context, stock=cache.locked_book(transaction, streams, orders))
             versions = {stream: context.stock.version(stream) for stream in streams}
             changes = command.decide(view, context)
@@ -234,11 +238,14 @@ def _repeated_result(
 def _order_result(
     command: OrderCommand, change: Transition, replanned: Sequence[str], context: CommandContext
 ) -> CommandResult:
-    status, effect = command.status(change), Effect()
+    status = command.status(change)
+    effect = Effect()
     if status is Status.APPLIED:
         other_orders = tuple(sorted(map(decode_id, replanned)))
         effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
-    stored = [event for _, event in change.events] or [e for kind in command.records for e in context.recorded(kind)]
+    stored = [event for _, event in change.events]
+    if not stored:
+        stored = [event for kind in command.records for event in context.recorded(kind)]
     return CommandResult(
         status=status,
         effect=effect,
@@ -253,7 +260,8 @@ def _notice(command: OrderCommand, after: OrderView, events: Sequence[Any], cont
     parts = [command.notice(after)]
     for name in command.explanations:
         stored = (context.decrypt(getattr(event, name, "")) for event in events)
-        if (text := getattr(command, name, "")) and text not in stored:
+        text = getattr(command, name, "")
+        if text and text not in stored:
             parts.append(f"this {name} was not stored")
     return "; ".join(filter(None, parts))
 

@@ -243,10 +243,11 @@ class DeadLetterManager:
             records = self.dead_letters.get(pending)
             context = self._load_context(records)
             operators = {record.id: self._encrypt_reason(operator, record, context) for record in records}
-            plans = {
-                record.id: (record, _reject_unreadable(record, context) or plan(record, context, operators[record.id]))
-                for record in records
-            }
+            plans = {}
+            for record in records:
+                rejection = context.read_error(record)
+                planned = Plan(rejection=rejection) if rejection else plan(record, context, operators[record.id])
+                plans[record.id] = (record, planned)
             pending = self._write(plans, operators, outcomes, context)
         for dead_letter_id in unique_ids:
             busy = dead_letter_id in pending
@@ -337,9 +338,9 @@ class DeadLetterManager:
             if len(orders) == 1:
                 return [], {orders[0]: str(error)}
         parts = [self._load_orders([order_id]) for order_id in orders]
-        return [view for views, _ in parts for view in views], {
-            key: reason for _, errors in parts for key, reason in errors.items()
-        }
+        views = [view for readable, _ in parts for view in readable]
+        errors = {order_id: reason for _, unreadable in parts for order_id, reason in unreadable.items()}
+        return views, errors
 
     def _dry_run(self, record: DeadLetterRecord, context: DecisionContext) -> DryRunResult:
         if record.run is None:
@@ -358,9 +359,8 @@ class DeadLetterManager:
 
     def _load_stock(self, streams: set[str]) -> StockBook:
         loaded = {stream: (stocks.Stock(), 0) for stream in streams}
-        for stream, stream_events in groupby(
-            self.store.read(dict.fromkeys(streams, 0)), key=lambda recorded: recorded.stream
-        ):
+        history = self.store.read(dict.fromkeys(streams, 0))
+        for stream, stream_events in groupby(history, key=lambda recorded: recorded.stream):
             events = [recorded.event for recorded in stream_events]
             loaded[stream] = (stocks.fold(events), len(events))
         return StockBook(loaded)
@@ -379,11 +379,6 @@ def _summaries(changes: Sequence[failed_job_actions.Change]) -> tuple[str, ...]:
 
 def _note(dead_letter_id: int, state: DeadLetterState, operator: Operator) -> Resolution:
     return Resolution(dead_letter_id=dead_letter_id, state=state, by=operator.by, reason=operator.reason)
-
-
-def _reject_unreadable(record: DeadLetterRecord, context: DecisionContext) -> Plan | None:
-    reason = context.read_error(record)
-    return Plan(rejection=reason) if reason else None
 
 
 def _append(decision: DeadLetterTransaction, applicable: Mapping[int, Plan]) -> list[int]:
