@@ -164,7 +164,7 @@ class _Scope(NamedTuple):
     """The options that decide which payments are compared, and from which source."""
 
     statement: Path | None
-    count: Path | None
+    count_file: Path | None
     days: int | None
     since: datetime | None
     timeout_s: float
@@ -202,7 +202,9 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
     features = runtime.gateway.payment_features
     use_api = (
-        features.listing and not scope.statement and (features.has_credentials(runtime.settings) or not scope.count)
+        features.listing
+        and not scope.statement
+        and (features.has_credentials(runtime.settings) or not scope.count_file)
     )
     if use_api:
         return _compare_provider(runtime, scope.days, scope.since, timedelta(seconds=scope.timeout_s), summary_lines)
@@ -211,7 +213,7 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
             "this option applies only when payments are read from Stripe's API, not from a --statement file",
             param_hint="--days",
         )
-    if scope.count and not scope.statement and not runtime.gateway.statement_url:
+    if scope.count_file and not scope.statement and not runtime.gateway.statement_url:
         cli.echo(
             "the payment gateway's transactions are not available: comparing stock only; pass --statement "
             "to compare payments"
