@@ -90,7 +90,8 @@ def apply(view: OrderView, edit: orders.EditRequested, context: Context) -> Chan
     smaller = {change.number for change in plan.parcels if change.removed}
     reduced = tuple(item for item in plan.event.reduced if fulfillment_number(item.fulfillment_id) in smaller)
     removal: Changes = ((stream, (replace(plan.event, reduced=reduced),)),)
-    changes = ((stream, (plan.event,)), *renumbered, *allocation.end_plans(after(view, renumbered), removal, context))
+    ended = allocation.end_plans(after(view, renumbered), removal, context)
+    changes = ((stream, (plan.event,)), *renumbered, *ended)
     for change in plan.parcels:
         changes += _complete_bundles(after(view, changes), change, context)
         if view.fulfillments[change.number].may_be_packed():
@@ -137,7 +138,8 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     parcels: list[ParcelChange] = []
     reduced: list[orders.Assignment] = []
     for assignment in view.order.assignments:
-        if (rest := remaining.get(assignment.fulfillment_id)) is None:
+        rest = remaining.get(assignment.fulfillment_id)
+        if rest is None:
             continue
         change = _change_parcel(edited, assignment, subtract_units(assignment.units, rest), needed, available)
         needed = subtract_units(needed, change.after + change.added)
@@ -183,6 +185,7 @@ def _change_parcel(
     for item in sorted(as_ordered(placed.bundles, needed), key=priority):
         parts = [replace(part, sku=part.sku or item.sku) for part in component_units(placed.bundles, [(item.line, 1)])]
         recipe = by_sku(parts)
+        # A product is useful if it takes any cancelled unit, and possible if the warehouse has its other parts.
         useful = max(math.ceil(free[sku] / each) for sku, each in recipe.items())
         possible = min((free[sku] + spare[warehouse, sku]) // each for sku, each in recipe.items())
         count = min(item.quantity, useful, possible)

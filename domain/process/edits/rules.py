@@ -29,7 +29,8 @@ def revision(view: OrderView) -> int:
     """Return a number that grows when the order's goods or address change or a parcel leaves, and at no other time."""
     order = view.order
     edits = len(order.edits) + sum(edit.status != "pending" for edit in order.edits)
-    return 1 + edits + order.cancellations + order.address + sum(p.has_left() for p in view.fulfillments.values())
+    departures = sum(parcel.has_left() for parcel in view.fulfillments.values())
+    return 1 + edits + order.cancellations + order.address + departures
 
 
 def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
@@ -39,7 +40,8 @@ def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
 
 def amount_due(view: OrderView, edit: EditRequested) -> int:
     """Return by how much the edit raises the value of the goods, less the money that is held and pays for no goods."""
-    before, surcharge = value_remaining(view), view.payment.surcharges.get(edit.number)
+    before = value_remaining(view)
+    surcharge = view.payment.surcharges.get(edit.number)
     increase = value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
     if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
         increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
@@ -54,7 +56,8 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
         return "too_late"
     if edit.lines and unrepeatable_step(view):
         return "too_late"
-    due, surcharge = amount_due(view, edit), view.payment.surcharges.get(edit.number)
+    due = amount_due(view, edit)
+    surcharge = view.payment.surcharges.get(edit.number)
     if not due:
         return "apply"
     if surcharge is None:
@@ -75,7 +78,8 @@ def payment_must_wait(view: OrderView) -> bool:
 
 def _spare(view: OrderView) -> int:
     """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
-    value, money = value_remaining(view), balance(view)
+    value = value_remaining(view)
+    money = balance(view)
     held = _approved(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
     held -= unexplained_external_refunds(view, value.currency) + money.disputed
     return max(0, held - (value.amount - value_paid(view).amount))
@@ -88,5 +92,7 @@ def _approved(view: OrderView) -> int:
         of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}
         is_untouched = not (payment.external_captures.keys() - of_edits or payment.open or payment.declined)
         return value_ordered(view, original=True).amount if is_untouched else 0
-    is_usable = payment.holds_money() and (payment.taken or not (payment.one_capture and payment.drawn_on))
-    return payment.remainder() if is_usable and not payment.closed_by_capture else 0
+    is_used_up = payment.one_capture and payment.drawn_on and not payment.taken
+    if is_used_up or payment.closed_by_capture or not payment.holds_money():
+        return 0
+    return payment.remainder()

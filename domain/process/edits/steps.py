@@ -32,7 +32,8 @@ NOT_PAID_IN_TIME = "not_paid_in_time"
 
 def finish_edit(view: OrderView, context: Context) -> Changes:
     """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
-    edit, stream = view.order.editing, order_stream(view.order_id)
+    edit = view.order.editing
+    stream = order_stream(view.order_id)
     action = "out_of_stock" if _has_lost_stock(view, context) else edits.next_action(view)
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
@@ -61,7 +62,8 @@ def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentSt
     if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
         return ()
     own = [states[token].reference for token in view.order.payment_tokens() if token in states]
-    if states[edit.token].reference not in {*own, *view.payment.references()} or edits.next_action(view) != "charge":
+    is_in_use = states[edit.token].reference in {*own, *view.payment.references()}
+    if not is_in_use or edits.next_action(view) != "charge":
         return ()
     refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
     return ((order_stream(view.order_id), (refused,)),)
@@ -94,7 +96,8 @@ def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> C
 
 def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Authorize the payment, then capture it, or void it if the edit can no longer be applied."""
-    edit, surcharge = view.order.edits[key.part - 1].request, view.payment.surcharges.get(key.part)
+    edit = view.order.edits[key.part - 1].request
+    surcharge = view.payment.surcharges.get(key.part)
     changes: Changes = ()
     if not (surcharge and surcharge.open):
         if view.order.editing == edit and _has_lost_stock(view, context):
@@ -120,7 +123,9 @@ def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResul
 
 
 def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
-    order_id, now = view.order_id, context.now
+    """Return the event that starts the next call for an edit's payment: its authorization, capture or void."""
+    order_id = view.order_id
+    now = context.now
     if surcharge is None:
         edit = view.order.edits[number - 1].request
         amount = Money(amount=edits.amount_due(view, edit), currency=require_placed(view).total.currency)
@@ -144,7 +149,9 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
 
     That is safe because a payment sync records or voids the payment if the customer completes it later.
     """
-    edit, surcharge, policy = view.order.editing, view.payment.surcharges.get(key.part), context.policy
+    edit = view.order.editing
+    surcharge = view.payment.surcharges.get(key.part)
+    policy = context.policy
     if not (edit and surcharge and surcharge.open == "authorize" and surcharge.open_since):
         return pending
     is_over = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
@@ -154,11 +161,14 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
 
 
 def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    if (surcharge := view.payment.surcharges.get(key.part)) is None:
+    surcharge = view.payment.surcharges.get(key.part)
+    if surcharge is None:
         raise unexpected_response(key, response)
     if surcharge.open is None or surcharge.calls != key.ordinal:
         return StepResult()
-    call, now, payment_id = surcharge.open_key, context.now, capture_id(view.order_id, key.part)
+    call = surcharge.open_key
+    now = context.now
+    payment_id = capture_id(view.order_id, key.part)
     event: payments.PaymentEvent
     match surcharge.open, response:
         case "authorize", outside.PaymentAuthorized() | outside.PaymentCaptured():
@@ -184,7 +194,9 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
     """Return the capture of a payment that the checkout has taken. As for a parcel, it needs no call."""
     if not (isinstance(event, payments.Authorized) and event.taken):
         return []
-    key, capture, amount = key_of(order_id, number, "capture"), capture_id(order_id, number), event.amount
+    key = key_of(order_id, number, "capture")
+    capture = capture_id(order_id, number)
+    amount = event.amount
     return [
         payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=event.at),
         payments.Captured(key=key, fulfillment_id=capture, reference=event.taken, amount=amount, at=event.at),
@@ -194,11 +206,9 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
 def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
     """Request a sync, which has skipped the payment so far. It finds reviews, refunds and disputes before goods move."""
     view = after(view, changes)
-    return (
-        ()
-        if view.payment.unsettled_surcharges()
-        else sync_step.request_sync(view, "the payment of an edit ended", context)
-    )
+    if view.payment.unsettled_surcharges():
+        return ()
+    return sync_step.request_sync(view, "the payment of an edit ended", context)
 
 
 def _authorized(
@@ -208,7 +218,8 @@ def _authorized(
     context: Context,
 ) -> payments.PaymentEvent:
     """Accept the payment. One that the shop's checkout has captured counts with whatever amount it has."""
-    key, now = surcharge.open_key, context.now
+    key = surcharge.open_key
+    now = context.now
     if response.reference in view.payment.references():  # counting it again would ship goods unpaid
         return payments.AuthorizationDeclined(key=key, code=ALREADY_USED, kind="soft", at=now)
     if isinstance(response, outside.PaymentCaptured):

@@ -45,25 +45,26 @@ class Balance:
 
 def balance(view: OrderView) -> Balance:
     """Return the order's balance."""
-    payment, shipped = view.payment, value_handed_over(view)
+    payment = view.payment
+    shipped = value_handed_over(view)
     currency = shipped.currency
     received = payment.captured_total() + payment.prepaid_remainder() + payment.captured_externally(currency)
     shares = [share for _, _, share in payment.shares() if share.amount.currency == currency]
     approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
-    external, lost = payment.refunded_externally(currency), payment.taken_back(currency)
+    external = payment.refunded_externally(currency)
+    lost = payment.taken_back(currency)
     unapproved = external - payment.replaced_refunds(currency).total()
     kept = received - approved - unapproved - lost
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
     overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
     missing = shipped.amount - (kept - repaid(view))
+    open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
         refunds_owed=sum(share.amount.amount for share in shares if share.is_unsent()),
-        disputed=sum(
-            d.amount.amount for d in payment.disputes.values() if d.lost is None and d.amount.currency == currency
-        ),
+        disputed=sum(money.amount for money in open_disputes if money.currency == currency),
         lost=lost,
         kept=kept,
         shipped=shipped.amount,
@@ -132,14 +133,16 @@ def refund_limit(view: OrderView) -> int:
     total = value_not_cancelled(view)
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
     if _reserves_credit(view):
-        pending = view.order.editing and view.payment.refundable(capture_id(view.order_id, view.order.editing.number))
-        reserved = max(reserved, unused_credit(view) - returned_overpayment(view)) + (pending or 0)
+        reserved = max(reserved, unused_credit(view) - returned_overpayment(view))
+        if edit := view.order.editing:
+            reserved += view.payment.refundable(capture_id(view.order_id, edit.number))
     return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
 
 
 def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
-    credit -= returned_overpayment(view) if view.order.edits else 0
+    if view.order.edits:
+        credit -= returned_overpayment(view)
     # An operator may have recorded an external capture as "paid elsewhere", but not the payment for an edit.
     of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
     external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
@@ -153,11 +156,15 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
 
     Unexplained external refunds count toward it. Any other overpayment may be intended, so an operator decides.
     """
-    payment, placed = view.payment, view.order.placed
-    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
-    if placed is None or not (unshipped or has_credit(view)) or payment.has_open_dispute() or view.order.editing:
+    payment = view.payment
+    placed = view.order.placed
+    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))  # the unused part of a prepayment
+    if placed is None or not (unshipped or has_credit(view)):
         return
-    for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
+    if payment.has_open_dispute() or view.order.editing:
+        return
+    captured_currencies = {money.currency for money in payment.external_captures.values()}
+    for currency in sorted({placed.total.currency, *captured_currencies}):
         if currency == placed.total.currency:
             credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
             due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit) + unapplied_surcharges(view)
@@ -169,5 +176,6 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
             for number, _, share in payment.shares()
             if share.amount.currency == currency and payment.refunds[number].automatic
         )
-        if (amount := min(due, payment.most_refundable(currency))) > 0:
+        amount = min(due, payment.most_refundable(currency))
+        if amount > 0:
             yield Money(amount=amount, currency=currency)

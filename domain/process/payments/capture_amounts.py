@@ -58,9 +58,11 @@ def unapplied_surcharges(view: OrderView) -> int:
 
     The payment of an edit that a restore has lost does pay for goods, unless it had been refunded by then.
     """
-    payment, total = view.payment, 0
+    payment = view.payment
+    placed = view.order.placed
+    total = 0
     for number, surcharge in payment.surcharges.items():
-        edit, placed = view.order.edits[number - 1], view.order.placed
+        edit = view.order.edits[number - 1]
         if edit.status == "applied" or surcharge.status != "captured":
             continue
         if edit.refusal and edit.refusal.reason == "lost":
@@ -74,7 +76,8 @@ def unapplied_surcharges(view: OrderView) -> int:
 def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Money:
     """Return the value of `units`, less the credit that is left once the `paid` units have used it."""
     value = _incremental_value(view, paid, units)
-    if not (credit := unused_credit(view)):
+    credit = unused_credit(view)
+    if not credit:
         return value
     recorded = _paid_units(view)
     credit = max(0, credit - _incremental_value(view, recorded, paid - recorded).amount)
@@ -82,8 +85,11 @@ def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Mo
 
 
 def _paid_units(view: OrderView) -> Counter[int]:
-    paid = [p for number, p in view.fulfillments.items() if view.payment.is_paid(fulfillment_id(view.order_id, number))]
-    return sum(map(units_by_line, paid), Counter())
+    units: Counter[int] = Counter()
+    for number, parcel in view.fulfillments.items():
+        if view.payment.is_paid(fulfillment_id(view.order_id, number)):
+            units += units_by_line(parcel)
+    return units
 
 
 def value_paid(view: OrderView) -> Money:
@@ -107,7 +113,9 @@ def value_ordered(view: OrderView, *, original: bool = False) -> Money:
     placed = view.order.placed
     if placed is None:
         raise ValueError(f"{view.order_id}: there is no such order")
-    versions = [view.order.original or placed, *(() if original else [placed])]
+    versions = [view.order.original or placed]
+    if not original:
+        versions.append(placed)
     amount = max(item.round_down(max(0, item.total.amount - item.settled_elsewhere())) for item in versions)
     return Money(amount=amount, currency=placed.total.currency)
 
@@ -149,10 +157,7 @@ def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[i
 
 
 def units_by_line(parcel: Fulfillment) -> Counter[int]:
-    units: Counter[int] = Counter()
-    for item in parcel.units:
-        units[item.line] += item.quantity
-    return units
+    return by_line(parcel.units)
 
 
 def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:

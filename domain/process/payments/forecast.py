@@ -53,12 +53,14 @@ def to_release(view: OrderView, value: int) -> int:
 
 def to_refund(view: OrderView, value: int) -> int:
     """Return what `balance.refunds_due` will yield in the order's currency if only goods worth `value` remain."""
-    payment, credit = view.payment, unused_credit(view) - (value - value_paid(view).amount)
-    prepaid = max(0, payment.prepaid_remainder() + min(0, credit))
+    still_to_pay = value - value_paid(view).amount
+    credit = unused_credit(view) - still_to_pay  # if negative, the prepayment covers the rest
+    prepaid = max(0, view.payment.prepaid_remainder() + min(0, credit))
     return max(0, min(cancellation_refund(view, prepaid, credit), balance(view).kept))
 
 
 def _shortfall(view: OrderView, value: int) -> int:
+    """Return how much of goods worth `value` would stay unpaid, because the customer got that money back."""
     promised = max(0, failed_external_refunds(view))  # the shop owes it, or has paid it another way
     taken_back = unexplained_external_refunds(view, value_paid(view).currency) + promised
     if not taken_back:

@@ -25,12 +25,12 @@ def hold_changes(
             case payments.FraudAlertOpened(kind=kind) if alerts[event.reference].outcome != APPROVED:
                 has_effect = view.has_unshipped_goods() or (kind == "review" and _is_capture_in_review(view))
                 if has_effect and not view.order.is_ending():
-                    name, reason = HOLD_NAMES[kind], _HOLD_REASONS[kind]
-                    yield PlaceHold(name=name, reason=reason, note=event.summary(), by="payment", at=now)
+                    reason = _HOLD_REASONS[kind]
+                    yield PlaceHold(name=HOLD_NAMES[kind], reason=reason, note=event.summary(), by="payment", at=now)
             case payments.FraudAlertClosed() if event.outcome == APPROVED and HOLD_NAMES["review"] in view.order.holds:
                 if all(alert.outcome == APPROVED for alert in alerts.values() if alert.kind == "review"):
-                    name, note = HOLD_NAMES["review"], "the review was approved"
-                    yield ReleaseHold(name=name, reason=None, note=note, by="payment", at=now)
+                    note = "the review was approved"
+                    yield ReleaseHold(name=HOLD_NAMES["review"], reason=None, note=note, by="payment", at=now)
             case _:
                 pass
 
@@ -51,12 +51,12 @@ def has_open_review(view: OrderView) -> bool:
 
 def hold_cause(view: OrderView, name: str) -> str:
     """Describe the alerts behind a hold. Return an empty string for any other hold."""
-    return "; ".join(
-        f"the payment provider's fraud {alert.kind} {reference} "
-        + (f"was closed ({alert.outcome})" if alert.outcome else "is open")
-        for reference, alert in view.payment.fraud_alerts.items()
-        if HOLD_NAMES[alert.kind] == name and alert.outcome != APPROVED
-    )
+    causes = []
+    for reference, alert in view.payment.fraud_alerts.items():
+        if HOLD_NAMES[alert.kind] == name and alert.outcome != APPROVED:
+            state = f"was closed ({alert.outcome})" if alert.outcome else "is open"
+            causes.append(f"the payment provider's fraud {alert.kind} {reference} {state}")
+    return "; ".join(causes)
 
 
 def _is_capture_in_review(view: OrderView) -> bool:

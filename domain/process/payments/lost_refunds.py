@@ -30,7 +30,8 @@ def paid_before_restore(view: OrderView, request_digest: str) -> int:
 
 def reason_to_confirm(view: OrderView, job: LocalJobKey) -> str:
     """Return why an operator must confirm the job by retrying it, or an empty string."""
-    recovery, (step, _, ordinal) = view.process.recovery, job
+    recovery = view.process.recovery
+    step, _, ordinal = job
     if job in recovery.unconfirmed:
         return recovery.unconfirmed[job]
     if step is not Step.REFUND or job in recovery.confirmed or not view.payment.recovered_refunds:
@@ -42,6 +43,7 @@ def reason_to_confirm(view: OrderView, job: LocalJobKey) -> str:
 
 
 def _may_repeat_a_lost_request(view: OrderView, refund: Refund) -> bool:
+    """Return whether a refund was requested soon after a restore, for an amount that was refunded without a digest."""
     restored_at = view.process.recovery.restored_at
     if refund.request_digest in {"", NO_KEY} or not (restored_at and refund.approved_at):
         return False

@@ -35,7 +35,7 @@ from orderwright.domain.process.payments.capture_amounts import units_by_line
 from orderwright.domain.process.payments.sync_step import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, process_stream
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, by_line
 
 
 def approve_refund(  # noqa: PLR0913 - one argument per refund field
@@ -60,8 +60,9 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     the same request refunded before a restore. If that leaves nothing to refund, there are no events.
     """
     placed = require_placed(view)
-    _refuse_if_replaced(view, everything=amount is None and not (lines or shipping))
-    if amount is not None and (lines or shipping):
+    is_itemized = bool(lines or shipping)
+    _refuse_if_replaced(view, everything=amount is None and not is_itemized)
+    if amount is not None and is_itemized:
         raise CommandRefused(
             "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
             field="amount",
@@ -73,10 +74,12 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     fee = refundable_shipping(view) if shipping else 0
     owed = 0
     if amount is None:
-        at_gateway, elsewhere = refund_limit(view), non_gateway_refunds.refundable(view)
-        amount = price(view, units, fee) - deduction - already_paid if lines or shipping else at_gateway + elsewhere
+        at_gateway = refund_limit(view)
+        elsewhere = non_gateway_refunds.refundable(view)
+        amount = price(view, units, fee) - deduction - already_paid if is_itemized else at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
-            amount, owed = at_gateway, amount - at_gateway
+            owed = amount - at_gateway
+            amount = at_gateway
     else:
         amount -= already_paid
     if already_paid and amount + owed <= 0:
@@ -111,7 +114,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         note=note,
         at=now,
     )
-    return (*(on_payment(view, command) if amount else ()), (process_stream(view.order_id), (remainder,)))
+    gateway_part = on_payment(view, command) if amount else ()
+    return (*gateway_part, (process_stream(view.order_id), (remainder,)))
 
 
 def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
@@ -153,7 +157,8 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     for line, quantity in requested.items():
         if line not in skus:
             raise CommandRefused(f"there is no line {line} in this order", field="lines")
-        if quantity > (refundable := remaining[line]):
+        refundable = remaining[line]
+        if quantity > refundable:
             raise CommandRefused(
                 f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund",
                 field="lines",
@@ -174,11 +179,7 @@ def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved |
 
 def refunded_units(view: OrderView) -> Counter[int]:
     """Return the refunded quantities by line number."""
-    units: Counter[int] = Counter()
-    for refund in _approved(view):
-        for item in refund.units:
-            units[item.line] += item.quantity
-    return units
+    return by_line(units for refund in _approved(view) for units in refund.units)
 
 
 def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
@@ -208,8 +209,10 @@ def refundable_shipping(view: OrderView) -> int:
 
 
 def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Send one share of a refund, unless it has failed before and an operator must decide about it."""
     number, parcel, share = view.payment.share_of(key.ordinal)
-    receipt, pending = view.payment.receipts[parcel], view.payment.open
+    receipt = view.payment.receipts[parcel]
+    pending = view.payment.open
     if not pending and share.state != "owed" and view.payment.replaced_refunds(share.amount.currency)[number]:
         return StepResult(
             failed=f"a lost dispute or a refund made at the provider counts toward refund {number}: settle or withdraw it"

@@ -65,6 +65,7 @@ def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the verdict, place the holds that the shop's rule requests, and plan the custom steps."""
     if not isinstance(response, outside.RiskVerdict):
         raise unexpected_response(key, response)
     if key.ordinal != view.order.changes + 1:
@@ -75,7 +76,8 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
     holds = [] if response.decision == "reject" else _new_rule_holds(view, context)
     if any((hold.name or HoldReason.BUSINESS_RULE) in view.order.holds for hold in holds):
         return StepResult()  # an operator has just placed such a hold; this step runs again after its release
-    changes, reason = on_order(view, command), HoldReason.BUSINESS_RULE
+    changes = on_order(view, command)
+    reason = HoldReason.BUSINESS_RULE
     for hold in holds:
         held = after(view, changes)
         name = hold.name or generated_name(held.order, reason)
@@ -89,7 +91,8 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
 
 def _new_rule_holds(view: OrderView, context: Context) -> list[RuleHold]:
     """Return the holds that the shop's rule requests, except those that it has placed on the order before."""
-    order, rule = view.order, context.policy.hold_rule
+    order = view.order
+    rule = context.policy.hold_rule
     if rule is None or order.risk is not None or order.is_ending() or not view.has_unshipped_goods():
         return []
     earlier = rule_holds(order)
@@ -105,10 +108,13 @@ def _open_key(view: OrderView) -> str | None:
 
 
 def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    placed, pending = require_placed(view), view.payment.open
-    due = first_authorization_due(view, context.policy) if view.order.former_tokens and not pending else None
-    if due and context.now < due and view.order.to_plan():  # queued for a checkout token that was then replaced
-        return StepResult(again_after=due - context.now)
+    """Request an authorization for the unpaid goods, or repeat the pending request with its own amount and token."""
+    placed = require_placed(view)
+    pending = view.payment.open
+    if view.order.former_tokens and not pending:  # the job may be queued for a checkout token that was then replaced
+        due = first_authorization_due(view, context.policy)
+        if due and context.now < due and view.order.to_plan():
+            return StepResult(again_after=due - context.now)
     amount = pending.amount if pending and pending.amount else outstanding_value(view)
     if ended_unseen(view, context.policy):
         amount = value_ordered(view, original=True)
@@ -141,7 +147,8 @@ def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, c
                 one_capture=response.one_capture or context.policy.one_capture,
                 one_use=response.one_use,
             )
-            changes, needs_sync = on_payment(view, command), response.needs_sync
+            changes = on_payment(view, command)
+            needs_sync = response.needs_sync
         case outside.PaymentCaptured():
             changes = _record_prepayment(view, response, context)
             needs_sync = response.needs_sync
@@ -163,11 +170,15 @@ def _can_hold(view: OrderView) -> bool:
 
 def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, context: Context) -> Changes:
     """Accept a payment that the checkout captured. If it does not match the order, count it and hold the order."""
-    pending, reference, amount, now = view.payment.open, response.reference, response.amount, context.now
+    pending = view.payment.open
+    reference = response.reference
+    amount = response.amount
+    now = context.now
     if pending is None or pending.operation != "authorize":
         return ()
     total = value_ordered(view)
-    if pending.is_covered_by(amount) and amount.amount <= total.amount and not view.payment.captured_on(reference):
+    matches_order = pending.is_covered_by(amount) and amount.amount <= total.amount
+    if matches_order and not view.payment.captured_on(reference):
         prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
         return on_payment(view, prepaid)
     code = AMOUNT_MISMATCH if amount.currency == total.currency else "currency_mismatch"
@@ -184,6 +195,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
 
 
 def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
+    """Return whether a decline cancels the order. See `_after_decline`."""
     if view.payment.authorized is None:
         return response.hard
     return context.policy.cancel_unpaid and view.payment.one_use and not view.has_unpaid_shipment()
@@ -196,7 +208,8 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid,
     or if the customer completed a checkout that gave no verifiable payment.
     """
-    note, now = f"payment declined ({response.code})", context.now
+    note = f"payment declined ({response.code})"
+    now = context.now
     if response.available is not None:
         note += f": {format_money(response.available)} authorized, {format_money(outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
@@ -244,14 +257,18 @@ def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
 
 
 def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Capture a parcel's value, or repeat the pending capture. A prepaid or free parcel needs no call."""
     parcel_id = fulfillment_id(key.order_id, key.part)
     pending = view.payment.open
     if pending and pending.amount:
-        amount, other_shares, last = pending.amount, pending.along, pending.last
+        amount = pending.amount
+        other_shares = pending.along
+        last = pending.last
     else:
         parcel_amount = parcel_value(view, key.part)
         other_shares = _combined_shares(view, key.part, parcel_amount)
-        amount, last = _sum(parcel_amount, other_shares), _is_final_capture(view, key.part, other_shares)
+        amount = _sum(parcel_amount, other_shares)
+        last = _is_final_capture(view, key.part, other_shares)
     command = payments.StartCapture(
         fulfillment_id=parcel_id,
         amount=amount,
@@ -277,7 +294,9 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
 def _capture_allowance(view: OrderView) -> Money:
     """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
     refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
-    allowance = value_handed_over(view) + refunded if refunded else value_handed_over(view)
+    allowance = value_handed_over(view)
+    if refunded:
+        allowance += refunded
     if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
         return Money(amount=max(allowance.amount, view.payment.captured_total()), currency=allowance.currency)
     return allowance
@@ -292,10 +311,13 @@ def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payme
     if not payment.one_capture or payment.taken or amount.amount == 0:
         return ()
     shares: list[payments.ParcelShare] = []
-    total, included = amount.amount, [number]
+    total = amount.amount
+    included = [number]
     for other in to_capture(view):
-        share = parcel_value(view, other, after=included) if other != number else None
-        if share and share.amount and total + share.amount <= payment.remainder():
+        if other == number:
+            continue
+        share = parcel_value(view, other, after=included)
+        if share.amount and total + share.amount <= payment.remainder():
             shares.append(payments.ParcelShare(fulfillment_id=fulfillment_id(view.order_id, other), amount=share))
             total += share.amount
             included.append(other)
@@ -314,11 +336,13 @@ def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payme
 
 
 def conclude_capture(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    parcel_id, now = fulfillment_id(key.order_id, key.part), context.now
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    now = context.now
     match response:
         case outside.PaymentCaptured(reference=reference, amount=amount):
             record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=now)
-            if view.payment.open and view.payment.one_capture and any(p.picking for p in view.fulfillments.values()):
+            ends_authorization = view.payment.open and view.payment.one_capture
+            if ends_authorization and any(parcel.picking for parcel in view.fulfillments.values()):
                 # The capture released the money for a parcel that can leave at any moment.
                 return StepResult(changes=on_payment(view, record, payments.RecordExpiring(at=now)))
             return StepResult(changes=on_payment(view, record))
@@ -376,7 +400,8 @@ def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     record = payments.RecordCaptured(
         fulfillment_id=placeholder_id, reference=view.payment.taken, amount=remainder, at=context.now
     )
-    stream, events = payment_stream(view.order_id), payments.DECIDER.decide_all([captured, record], view.payment)
+    stream = payment_stream(view.order_id)
+    events = payments.DECIDER.decide_all([captured, record], view.payment)
     return ((stream, tuple(events)), *_approve_due_refunds(extend(view, stream, events), context))
 
 

@@ -24,7 +24,8 @@ def compare(
     view: OrderView, states: Mapping[str, PaymentState], now: datetime
 ) -> tuple[tuple[str, tuple[OrderStreamEvent, ...]], ...]:
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
-    before, stream = view.payment, payment_stream(view.order_id)
+    before = view.payment
+    stream = payment_stream(view.order_id)
     states = {token: state for token, state in states.items() if not _is_being_charged(view, token, state)}
     events: list[payments.PaymentEvent] = []
     for state in states.values():
@@ -78,14 +79,18 @@ def reverses_payment(payment: payments.Payment, event: object) -> bool:
 
 def _is_being_charged(view: OrderView, token: str, state: PaymentState) -> bool:
     """Return whether the step `surcharge` has yet to record this payment. Comparing it now would count it twice."""
-    payment, edit = view.payment, view.order.editing
+    payment = view.payment
+    edit = view.order.editing
     if state.reference in payment.references() or token in view.order.payment_tokens():
         return False
-    is_next = edit is not None and edit.token == token and edit.number not in payment.surcharges
-    return is_next or any(
-        not item.is_settled() and (state.reference == item.reference or token == view.order.edits[n - 1].request.token)
-        for n, item in payment.surcharges.items()
-    )
+    if edit is not None and edit.token == token and edit.number not in payment.surcharges:
+        return True  # its charge is about to start
+    for number, surcharge in payment.surcharges.items():
+        if surcharge.is_settled():
+            continue
+        if state.reference == surcharge.reference or token == view.order.edits[number - 1].request.token:
+            return True
+    return False
 
 
 def _payments_of_edits(view: OrderView, states: Mapping[str, PaymentState]) -> set[str]:
@@ -97,6 +102,7 @@ def _payments_of_edits(view: OrderView, states: Mapping[str, PaymentState]) -> s
 
 
 def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Iterator[payments.UnusedPayment]:
+    """Yield the payments that the order has not accepted and that hold money, or still may."""
     for token, state in states.items():
         if state.reference not in view.payment.accepted and (state.capturable or state.awaiting_customer):
             amount = Money(amount=state.capturable, currency=state.captured.currency)
@@ -105,17 +111,22 @@ def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Ite
 
 def _is_covered(view: OrderView, unused: Sequence[payments.UnusedPayment]) -> bool:
     """Return whether the order can be paid without charging the customer again."""
-    due, token = outstanding_value(view), view.order.payment_tokens()[-1]
+    due = outstanding_value(view)
+    token = view.order.payment_tokens()[-1]
     available = [item.amount.amount for item in unused if (item.token, item.amount.currency) == (token, due.currency)]
-    return due.amount <= max([view.payment.remainder() if view.payment.holds_money() else 0, *available])
+    authorized = view.payment.remainder() if view.payment.holds_money() else 0
+    return due.amount <= max([authorized, *available])
 
 
 def _holds(
     view: OrderView, before: payments.Payment, events: Sequence[payments.PaymentEvent], of_edits: set[str]
 ) -> Iterator[tuple[HoldReason, str]]:
+    """Yield the reason and the note of each hold that these changes at the provider require."""
     if view.order.is_ending():
         return
-    due, total, unshipped = outstanding_value(view), value_ordered(view), view.has_unshipped_goods()
+    due = outstanding_value(view)
+    total = value_ordered(view)
+    unshipped = view.has_unshipped_goods()
     captured = Money(
         amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
     )

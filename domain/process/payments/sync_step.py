@@ -72,7 +72,8 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
 
 
 def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     match key.step:
         case Step.HAND_OVER | Step.PICK:
             return _has_waited(view, context)
@@ -81,7 +82,8 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
             return not order.plans and has_digital and _has_waited(view, context)
         case Step.SHIP:
             since = view.fulfillments[key.part].picking_since or context.now
-            return not payment.sync_requested and context.now - max(since, payment.synced_at or since) >= LIST_RECHECK
+            checked_at = max(since, payment.synced_at or since)
+            return not payment.sync_requested and context.now - checked_at >= LIST_RECHECK
         case Step.AUTHORIZE:
             return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
         case Step.EXPIRE:
@@ -97,7 +99,9 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
 
 
 def _has_waited(view: OrderView, context: Context) -> bool:
-    order, authorized_at = view.order, view.payment.authorized_at or context.now
+    """Return whether the order was delayed after its authorization, so that the payment may have changed since."""
+    order = view.order
+    authorized_at = view.payment.authorized_at or context.now
     if order.holds_placed or order.plans > 1 or require_placed(view).not_before:
         return True
     return context.now - authorized_at > MAX_AUTHORIZATION_AGE

@@ -12,7 +12,8 @@ from orderwright.domain.streams import fulfillment_id, payment_stream
 
 def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
     """Return when a preorder's first authorization is due, or None if it need not wait."""
-    if (due := release_date(view)) is None:
+    due = release_date(view)
+    if due is None:
         return None
     # A checkout payment is verified at once, because a sync notices if it expires before the release date.
     from_checkout = [
@@ -40,7 +41,8 @@ def ended_unseen(view: OrderView, policy: Policy) -> bool:
 
 def to_capture(view: OrderView) -> Iterator[int]:
     """Yield the numbers of the parcels whose payment can be captured now."""
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if HoldReason.RECOVERY in order.holds:
         return  # the amount depends on what the database lost
     retry_blocked = order.cancelling or HoldReason.AWAITING_PAYMENT in order.holds

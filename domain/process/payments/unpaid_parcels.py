@@ -21,17 +21,19 @@ _NO_UNPAID_PARCELS = "there is nothing to collect: the order has no shipped parc
 def unpaid_parcel_numbers(view: OrderView) -> list[int]:
     """Return the numbers of the shipped parcels whose payment failed."""
     payment = view.payment
-    return [
-        number
-        for number, parcel in sorted(view.fulfillments.items())
-        if (key := fulfillment_id(view.order_id, number)) in payment.capture_failed
-        or (payment.can_collect_nothing() and parcel.handed_over and not payment.is_paid(key))
-    ]
+    numbers = []
+    for number, parcel in sorted(view.fulfillments.items()):
+        key = fulfillment_id(view.order_id, number)
+        lacks_authorization = payment.can_collect_nothing() and parcel.handed_over and not payment.is_paid(key)
+        if key in payment.capture_failed or lacks_authorization:
+            numbers.append(number)
+    return numbers
 
 
 def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
     """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
-    changes = on_payment(view, payments.AskAgain(at=now, always=bool(view.order.closed and view.payment.declined)))
+    is_declined_after_closing = bool(view.order.closed and view.payment.declined)
+    changes = on_payment(view, payments.AskAgain(at=now, always=is_declined_after_closing))
     if not unpaid_parcel_numbers(view):
         raise CommandRefused(_NO_UNPAID_PARCELS)
     return changes + _release_payment_hold(view, by, note, now)

@@ -26,7 +26,8 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel, units=units)
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
     is_paid = not quantities - refundable_units(view)
-    if is_paid and not (view.returns.link or _earlier_amount(view) or earlier_refunds.refunded_in_shop(view)):
+    may_be_refunded = view.returns.link or _earlier_amount(view) or earlier_refunds.refunded_in_shop(view)
+    if is_paid and not may_be_refunded:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
         refund = replace(refund, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")

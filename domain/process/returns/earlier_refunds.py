@@ -40,4 +40,7 @@ def refunded_at_provider(view: OrderView) -> int:
 
 def refunded_in_shop(view: OrderView) -> ShopChange | None:
     """Return the latest imported change that suggests a refund in the shop. Its amount is not known."""
-    return next((event.change for event in reversed(view.process.shop_changes) if event.change.suggests_refund), None)
+    for event in reversed(view.process.shop_changes):
+        if event.change.suggests_refund:
+            return event.change
+    return None

@@ -28,7 +28,8 @@ def claimable_units(view: OrderView, parcel: int) -> Counter[int]:
 
 def require_claimable_units(view: OrderView, parcel: int) -> Counter[int]:
     """Return `claimable_units`. Raises `CommandRefused` if there are none."""
-    if not (units := claimable_units(view, parcel)):
+    units = claimable_units(view, parcel)
+    if not units:
         raise CommandRefused(
             f"parcel {parcel} has nothing left to refund or reship: each unit was either already settled (for "
             "example, refunded) or included in a return. To refund or reship units that are in an open return, "
@@ -56,7 +57,7 @@ def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Co
     An earlier return counts against the oldest parcels that it was allowed to come from.
     """
     parcels = [(p.delivered_at or now, n) for n, p in shipped_parcels(view).items() if not p.undelivered]
-    earlier = [(i.opened, i.reserved()) for i in view.returns.billed().values()]
+    earlier = [(item.opened, item.reserved()) for item in view.returns.billed().values()]
     recent = Counter[int]()
     for delivered_at, number in sorted(parcels):
         units = unclaimed_units(view, number)
@@ -75,7 +76,8 @@ def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[
 
     A line is absent if none of these units has been delivered, because their window has not started.
     """
-    returnable, deadlines = units_within_window(view, window, now), dict[int, datetime]()
+    returnable = units_within_window(view, window, now)
+    deadlines = dict[int, datetime]()
     ends = {p.delivered_at + window for p in shipped_parcels(view).values() if p.delivered_at}
     for end in sorted(end for end in ends if end >= now):
         if len(deadlines) < len(returnable):

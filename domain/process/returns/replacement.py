@@ -39,12 +39,13 @@ class Replacement(Struct, frozen=True, kw_only=True):
 
 def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
     """Return the first events of the order that replaces the settled units of `view`."""
-    original, quantities, order_id = require_placed(view), by_line(settled.units), new.view.order_id
+    original = require_placed(view)
+    quantities = by_line(settled.units)
+    order_id = new.view.order_id
     if new.view.order.placed:
         raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
-    lines, bundles = _lines(
-        original, settled.units, new, max(*original.lines_by_number(), *require_placed(paid).lines_by_number()) + 1
-    )
+    first_free_number = max(*original.lines_by_number(), *require_placed(paid).lines_by_number()) + 1
+    lines, bundles = _lines(original, settled.units, new, first_free_number)
     # Complete bundles with additional parts become ordinary lines, which must not ship without each other.
     has_unmarked_bundle = any(b.whole_in(quantities) and not _is_whole(b, settled.units) for b in original.bundles)
     free = Money(amount=0, currency=original.total.currency)
@@ -84,8 +85,11 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
 
 def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:
     """Return the quantities of `paid` that these units of `view` stand for. Raises `CommandRefused`."""
-    placed, original = require_placed(view), require_placed(paid)
-    lines, paid_lines, ordered = placed.lines_by_number(), original.lines_by_number(), as_ordered(placed.bundles, units)
+    placed = require_placed(view)
+    original = require_placed(paid)
+    lines = placed.lines_by_number()
+    paid_lines = original.lines_by_number()
+    ordered = as_ordered(placed.bundles, units)
     for item in ordered:
         if item.line not in paid_lines or paid_lines[item.line].bundle != lines[item.line].bundle:
             raise CommandRefused(
@@ -100,15 +104,19 @@ def _lines(
     original: OrderPlaced, units: Sequence[Units], new: Replacement, first: int
 ) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
     """Return the replacement's lines and bundles. A bundle that is not exchanged keeps the recipe that applied."""
-    quantities, values = by_line(units), original.customs_values()
+    quantities = by_line(units)
+    values = original.customs_values()
     lines = {
         line.number: _free_line(line, quantities[line.number], new.skus.get(line.number, line.sku), values[line.number])
         for line in original.lines
         if quantities[line.number]
     }
     kept = []
-    for bundle in (bundle for bundle in original.bundles if _is_whole(bundle, units)):
-        sku, value = new.skus.get(bundle.line.number, bundle.line.sku), sum(values[n] for n in bundle.numbers())
+    for bundle in original.bundles:
+        if not _is_whole(bundle, units):
+            continue
+        sku = new.skus.get(bundle.line.number, bundle.line.sku)
+        value = sum(values[n] for n in bundle.numbers())
         line = _free_line(bundle.line, bundle.whole_in(quantities), sku, value)
         if sku == bundle.line.sku:
             parts = zip(bundle.components, bundle.numbers(), strict=True)

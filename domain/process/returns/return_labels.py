@@ -13,7 +13,8 @@ from orderwright.domain.streams import returns_stream
 
 def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request the purchase or the refund of the label. `key.part` is the return's number."""
-    item, parcel_id = view.returns.require(key.part), f"{key.order_id}:return:{key.part}"
+    item = view.returns.require(key.part)
+    parcel_id = f"{key.order_id}:return:{key.part}"
     label = item.label
     call = label.open or returns.ReturnLabelCallStarted(
         number=key.part,
@@ -43,7 +44,8 @@ def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer
     if key.part not in view.returns.by_number:
         raise unexpected_response(key, response)
     label = view.returns.by_number[key.part].label
-    if (call := label.open) is None or key.ordinal != label.calls:
+    call = label.open
+    if call is None or key.ordinal != label.calls:
         return StepResult()
     event: returns.ReturnEvent
     match response:

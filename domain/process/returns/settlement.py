@@ -111,7 +111,8 @@ def _covered_by_earlier_refunds(
     view: OrderView, paid: OrderView, quantities: Counter[int], choice: EarlierRefunds | None
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
-    units, amount = refunded_by_line(view) & quantities, _earlier_amount(paid)
+    units = refunded_by_line(view) & quantities
+    amount = _earlier_amount(paid)
     in_shop = refunded_in_shop(paid)
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
@@ -122,8 +123,10 @@ def _covered_by_earlier_refunds(
         )
     if choice is None and (units or amount):
         found = [format_units(units_of(view, units))] if units else []
-        found += [format_money(_money(paid, amount))] if amount else []
-        found += ["an unknown amount in the shop, which cannot be deducted"] if in_shop else []
+        if amount:
+            found.append(format_money(_money(paid, amount)))
+        if in_shop:
+            found.append("an unknown amount in the shop, which cannot be deducted")
         raise CommandRefused(
             f"the customer already got money back ({' and '.join(found)}). If the earlier refund covered the same "
             "goods, choose 'deduct' to subtract that refund from what the customer gets now. Otherwise, choose "
@@ -143,7 +146,9 @@ def _uncompensated(view: OrderView) -> Counter[int]:
 
 def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
     """A replacement order needs no check, because only its returns can compensate its units."""
-    if not view.returns.link and (excess := quantities - _uncompensated(view)):
+    if view.returns.link:
+        return
+    if excess := quantities - _uncompensated(view):
         raise CommandRefused(
             f"some of these units are already refunded: {format_units(units_of(view, excess))}. Choose 'deduct' "
             "to exclude those units from this refund or replacement",
@@ -152,6 +157,7 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
+    """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
     amount = _earlier_amount(paid)
     fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
     not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
@@ -170,7 +176,9 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
 
 
 def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> ReturnCredited:
-    placed, units = require_placed(paid), units_of(paid, paid_quantities(view, paid, settled.units))
+    """Return the refund for the settled units: their price, less the fee and the earlier refunds to deduct."""
+    placed = require_placed(paid)
+    units = units_of(paid, paid_quantities(view, paid, settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     value = refunds.price(paid, units, shipping)
     if terms.fee > value:
@@ -184,7 +192,9 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             f"the payment gateway accepts only multiples of {format_money(_money(paid, placed.amount_step))}",
             field="fee",
         )
-    due, external, own = value - terms.fee, 0, 0
+    due = value - terms.fee
+    external = 0
+    own = 0
     if terms.earlier_refunds is EarlierRefunds.DEDUCT:
         external = placed.round_down(min(due, refunded_at_provider(paid)))
         own = placed.round_down(min(due - external, refunded_by_amount(paid)))
@@ -203,7 +213,9 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
 
 
 def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms: Terms) -> Changes:
-    stream, quantities = returns_stream(paid.order_id), by_line(credit.units)
+    """Record the credit on the order that was paid for, and approve its refund if anything is left to pay."""
+    stream = returns_stream(paid.order_id)
+    quantities = by_line(credit.units)
     changes: Changes = ((stream, (credit,)),)
     if not credit.amount.amount:
         return changes
@@ -214,7 +226,8 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
             "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
             "off, settle without a refund"
         )
-    if credit.amount.amount > (limit := refund_limit(paid) + non_gateway_refunds.refundable(paid)):
+    limit = refund_limit(paid) + non_gateway_refunds.refundable(paid)
+    if credit.amount.amount > limit:
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of "
             "the payment is left to refund. Reduce this refund: either choose 'deduct' to subtract the order's "
