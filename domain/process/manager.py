@@ -7,10 +7,7 @@ and the queue can be rebuilt from the events.
 from msgspec.structs import replace
 
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey
-from orderwright.domain.process.core.order_view import (
-    LocalJobKey,
-    OrderView,
-)
+from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps.progress import awaits_signal
@@ -29,7 +26,9 @@ def react(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     """
     jobs = desired_jobs(view, policy)
     blocking = failures(view, policy) if view.process.failed else frozenset()
-    return jobs if not blocking else blocking | {job for job in jobs if _runs_while_blocked(view, job.key)}
+    if not blocking:
+        return jobs
+    return blocking | {job for job in jobs if _runs_while_blocked(view, job.key)}
 
 
 def failures(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
@@ -37,10 +36,10 @@ def failures(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     failed = {key for key in view.process.failed if DEFINITIONS[key[0]].failure_blocks_order}
     if not failed:
         return frozenset()
-    without_holds = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
-    jobs = desired_jobs(view, policy) | (
-        desired_jobs(without_holds, policy) if without_holds is not view else frozenset()
-    )
+    jobs = desired_jobs(view, policy)
+    if view.order.holds:
+        without_holds = replace(view, order=replace(view.order, holds={}))
+        jobs |= desired_jobs(without_holds, policy)
     return frozenset(job for job in jobs if _local_key(job.key) in failed)
 
 

@@ -4,7 +4,7 @@ An order starts with the steps that are cheap or easy to undo: risk assessment, 
 allocation. Shipping and payment capture follow.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from orderwright.domain.fulfillment import Fulfillment
@@ -97,7 +97,8 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
         jobs = jobs.union(_return_label_jobs(view))
     if view.process.custom_steps.planned and not are_all_done(view):
         jobs = _with_custom_steps(view, jobs)
-    payment, recovery = view.payment, view.process.recovery
+    payment = view.payment
+    recovery = view.process.recovery
     if recovery.requested_at:
         check = _job(view, Step.RECOVER, 0, recovery.checks + 1)
         return frozenset([check, *(job for job in jobs if _stays_queued_during_recovery(view, job.key))])
@@ -116,7 +117,9 @@ def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozense
     close = _job(view, Step.CLOSE)
     can_close = close in jobs
     custom = frozenset(custom_step_jobs(view, can_close=can_close, has_owed_surplus=bool(owed_surplus(view))))
-    return jobs - {close} | custom if custom or (can_close and blocks(view, "close")) else jobs
+    if custom or (can_close and blocks(view, "close")):
+        return (jobs - {close}) | custom
+    return jobs
 
 
 def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:
@@ -127,7 +130,8 @@ def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:
 
 def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
     """Return whether a hold or a wait delays the first authorization, which would read the checkout payment."""
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if not policy.sync_payments or order.is_ending() or payment.authorizations or payment.synced_at:
         return False
     is_delayed = bool(order.holds) or (blocks(view, "authorize") and awaits_signal(view))
@@ -135,6 +139,7 @@ def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
 
 
 def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
+    """Return whether the job would move money or goods, and so must wait for the provider's current state."""
     failed = view.process.failed
     if is_open(view, key) or (key.step, key.part, key.ordinal) in failed:
         return False
@@ -160,7 +165,8 @@ def _warehouse_job(view: OrderView, step: Step, number: int, ordinal: int, due: 
 
 def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the one payment operation that is pending or may start."""
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if payment.open:
         part = fulfillment_number(payment.open.fulfillment_id)
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
@@ -173,18 +179,19 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
             ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
             yield _job(view, Step.CAPTURE, number, ordinal)
         return
-    if (refund := _next_refund(view)) is not None:
+    if refund := _next_refund(view):
         yield refund
         return
-    done = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
+    is_all_paid = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
-        if done or (payment.lapsed and not handing_over):
+        if is_all_paid or (payment.lapsed and not handing_over):
             yield _job(view, Step.VOID, 0, payment.voids + 1)
-    elif done and _has_money_to_return(view):
-        # Approving a refund sends no void, so it gets its own ordinal.
-        part, ordinal = (REFUND_APPROVAL, len(payment.refunds)) if any(refunds_due(view)) else (0, payment.voids)
-        yield _job(view, Step.VOID, part, ordinal + 1)
+    elif is_all_paid and _has_money_to_return(view):
+        if any(refunds_due(view)):  # approving a refund sends no void, so it gets its own ordinal
+            yield _job(view, Step.VOID, REFUND_APPROVAL, len(payment.refunds) + 1)
+        else:
+            yield _job(view, Step.VOID, 0, payment.voids + 1)
 
 
 def _has_money_to_return(view: OrderView) -> bool:
@@ -225,7 +232,8 @@ def _has_unpaid_parcel(view: OrderView) -> bool:
 
 def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the order-level jobs: the cancellation, the hold timers, or the steps up to allocation."""
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if order.closed:  # only goods that were accepted later can be unpaid, and no hold can stop repeated declines
         if payment.lapsed and payment.declined is None and _needs_reauthorization(view):
             yield from _reauthorization_jobs(view)
@@ -249,7 +257,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[DesiredJob]:
     """Yield the job once the warehouse and the carrier have said which parcels can still be changed."""
     if view.payment.open is None and not _has_unsettled_parcel(view):
-        checks = [job for number in view.fulfillments if (job := _final_label_check(view, number))]
+        checks = _final_label_checks(view, view.fulfillments)
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
 
 
@@ -269,7 +277,8 @@ def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJ
 
 def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
     """Yield the jobs of a cancellation, but start the edit's payment in place of the last one if it needs money."""
-    if (surcharge := view.payment.surcharges.get(number)) and not surcharge.is_settled():
+    surcharge = view.payment.surcharges.get(number)
+    if surcharge and not surcharge.is_settled():
         return
     for job in _cancellation_jobs(view, EDIT, number):
         needs_money = job.key.step is Step.CANCEL and edits.next_action(view) == "charge"
@@ -284,7 +293,8 @@ def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
     for number, surcharge in view.payment.surcharges.items():
         must_wait = view.order.cancelling or (number == len(view.order.edits) and edits.payment_must_wait(view))
         if not surcharge.is_settled() and (surcharge.open or not must_wait):
-            yield _job(view, Step.SURCHARGE, number, surcharge.calls + (surcharge.open is None))
+            ordinal = surcharge.calls if surcharge.open else surcharge.calls + 1
+            yield _job(view, Step.SURCHARGE, number, ordinal)
 
 
 def _has_unsettled_parcel(view: OrderView) -> bool:
@@ -301,7 +311,7 @@ def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the job that is due now, once it is known whether the parcels that lost units have left."""
     if view.order.is_incomplete() and _has_unsettled_parcel(view):
         return
-    checks = [job for n in view.fulfillments if awaits_reallocation(view, n) and (job := _final_label_check(view, n))]
+    checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
     yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, release_date(view))]
 
 
@@ -337,7 +347,8 @@ def _needs_reauthorization(view: OrderView) -> bool:
 
 def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
         yield _job(view, Step.RISK, 0, order.changes + 1)
     elif _needs_reauthorization(view) and not _step_delays_reauthorization(view):
@@ -345,7 +356,8 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif not order.to_plan():
         return
     elif blocks(view, "authorize" if payment.authorized is None else "allocate"):
-        yield from _backorder_pause_jobs(view) if is_stalled(view, "allocate") else ()
+        if is_stalled(view, "allocate"):
+            yield from _backorder_pause_jobs(view)
     elif payment.authorized is None:
         if payment.open is None:
             yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
@@ -384,11 +396,17 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield _picking_job(view, number, parcel)
         elif not (blocked or blocks(view, "dispatch", number)):
             job = _dispatch_job(view, number, parcel)
-            if job.key.step not in _DISPATCH_STEPS or not (view.payment.one_capture and awaits_capture(view)):
+            waits_for_capture = job.key.step in _DISPATCH_STEPS and view.payment.one_capture and awaits_capture(view)
+            if not waits_for_capture:
                 yield job
 
 
 _DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
+
+
+def _final_label_checks(view: OrderView, parcels: Iterable[int]) -> list[DesiredJob]:
+    jobs = [_final_label_check(view, number) for number in parcels]
+    return [job for job in jobs if job]
 
 
 def _final_label_check(view: OrderView, number: int) -> DesiredJob | None:
@@ -459,7 +477,8 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         if parcel.handed_over and (parcel.tracking or parcel.buys_label())
     ]
     emails += [(n, _ready_email(view, parcel)) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
-    if (placed := view.order.placed) is not None and placed.letters:
+    placed = view.order.placed
+    if placed is not None and placed.letters:
         emails += _optional_emails(view, placed.letters)
     if cancellations := view.order.cancellations:
         emails += [(0, email_ordinal(Template.CANCELLED, number)) for number in range(1, cancellations + 1)]
@@ -469,7 +488,9 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails.append((0, email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:
         emails += _return_emails(view)
-    for part, template in _not_sent_by_shop(view, [*emails, *_edit_emails(view)] if view.order.edits else emails):
+    if view.order.edits:
+        emails += _edit_emails(view)
+    for part, template in _not_sent_by_shop(view, emails):
         key = (Step.NOTIFY, part, template)
         if key not in view.process.done and key not in view.process.failed:
             yield _job(view, Step.NOTIFY, part, template)
@@ -483,7 +504,8 @@ def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
 
 def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
     """If a connected shop emails the customer, keep only the emails about what the shop does not know."""
-    if not ((read := view.process.shop.last_read) and read.shop_sends_emails):
+    read = view.process.shop.last_read
+    if not (read and read.shop_sends_emails):
         return emails
     own = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
     return [(part, ordinal) for part, ordinal in emails if parse_email(ordinal).template in own]
@@ -520,21 +542,21 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
     For a closed order, the job corrects the outcome.
     """
-    order, payment = view.order, view.payment
+    order = view.order
+    payment = view.payment
     if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy) or _was_never_assessed(view):
         return
-    if order.editing or payment.unsettled_surcharges() or (order.closed and not _has_wrong_outcome(view)):
+    if order.editing or payment.unsettled_surcharges():
         return
-    parcels = [view.fulfillments.get(fulfillment_number(a.fulfillment_id)) for a in order.assignments]
+    if order.closed and not _has_wrong_outcome(view):
+        return
+    parcels = [view.fulfillments.get(fulfillment_number(item.fulfillment_id)) for item in order.assignments]
     if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):
         return
-    no_money_held = payment.remainder() == 0 or payment.void_failed
-    if (
-        no_money_held
-        and not _has_money_to_return(view)
-        and not _has_unpaid_parcel(view)
-        and not any(f.useless_label() for f in view.fulfillments.values())
-    ):
+    awaits_void = payment.remainder() != 0 and not payment.void_failed
+    if awaits_void or _has_money_to_return(view) or _has_unpaid_parcel(view):
+        return
+    if not any(parcel.useless_label() for parcel in view.fulfillments.values()):
         yield _job(view, Step.CLOSE)
 
 

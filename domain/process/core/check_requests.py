@@ -28,14 +28,15 @@ def open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequ
     parcel = view.fulfillments[number]
     sent = parcel.sent
     for index, request in enumerate(parcel.checks):
-        remaining, is_change = request, request.cause in CHANGE_CAUSES
+        remaining = request
+        is_change = request.cause in CHANGE_CAUSES
         if is_change and index < parcel.repacked:
             continue
         if request.cause == "addition":
-            contents = parcel.shipped_units() if parcel.has_left() or not parcel.stood_down else ()
-            remaining = replace(
-                request, units=common_units(request.units, () if index < parcel.confirmed else contents)
-            )
+            is_answered = index < parcel.confirmed
+            is_withdrawn = parcel.stood_down and not parcel.has_left()
+            contents = () if is_answered or is_withdrawn else parcel.shipped_units()
+            remaining = replace(request, units=common_units(request.units, contents))
         elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
             remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
             sent = subtract_units(sent, request.units)

@@ -118,10 +118,12 @@ def plan(
             bundles, key=lambda b: sum(bundles_in_stock(b.components, w.id, available) for w in warehouses)
         )
     parcels, remaining = _assign_greedily(demand, available, warehouses, bundles)
-    if len(parcels) > 2 and (combination := _smaller_combination(len(parcels), demand, available, warehouses)):
+    combination = _smaller_combination(len(parcels), demand, available, warehouses) if len(parcels) > 2 else ()
+    if combination:
         fewer, rest = _assign_greedily(demand, available, combination, bundles)
         if not bundles or by_line(rest) <= by_line(remaining):  # the combination counts units, not complete bundles
-            parcels, remaining = fewer, rest
+            parcels = fewer
+            remaining = rest
     missing = tuple(remaining)
     if not missing:
         return Plan(parcels=tuple(parcels), backorders=())
@@ -170,16 +172,17 @@ def _assign_greedily(
     bundles: Sequence[BundleLine],
 ) -> tuple[list[tuple[str, tuple[Units, ...]]], list[Units]]:
     """Repeatedly use the warehouse that covers the most remaining units. Return the parcels and unassigned units."""
-    stock, remaining, candidates = dict(available), list(demand), list(warehouses)
+    stock = dict(available)
+    remaining = list(demand)
+    candidates = list(warehouses)
     parcels: list[tuple[str, tuple[Units, ...]]] = []
     while remaining and candidates:
         best = max(candidates, key=lambda warehouse: _covered_units(warehouse.id, remaining, stock, bundles))
         candidates.remove(best)
-        taken, remaining = (
-            _allocate_with_bundles(best.id, remaining, stock, bundles)
-            if bundles
-            else _allocate_from(best.id, remaining, stock)
-        )
+        if bundles:
+            taken, remaining = _allocate_with_bundles(best.id, remaining, stock, bundles)
+        else:
+            taken, remaining = _allocate_from(best.id, remaining, stock)
         if taken:
             parcels.append((best.id, tuple(taken)))
     return parcels, remaining
@@ -192,12 +195,11 @@ def _smaller_combination(
     required = _by_sku(demand)
     stocked = [warehouse for warehouse in warehouses if any(stock.get((warehouse.id, sku), 0) > 0 for sku in required)]
     maximum = _shippable_units(stocked, required, stock)
-    groups = (
-        group
-        for size in range(2, min(parcels, 4))
-        for group in combinations(stocked[:MAX_COMBINATION_CANDIDATES], size)
-    )
-    return next((group for group in groups if _shippable_units(group, required, stock) == maximum), ())
+    for size in range(2, min(parcels, 4)):
+        for group in combinations(stocked[:MAX_COMBINATION_CANDIDATES], size):
+            if _shippable_units(group, required, stock) == maximum:
+                return group
+    return ()
 
 
 def _shippable_units(
@@ -229,9 +231,11 @@ def _allocate_with_bundles(
     warehouse: str, demand: Sequence[Units], stock: dict[tuple[str, str], int], bundles: Sequence[BundleLine]
 ) -> tuple[list[Units], list[Units]]:
     """Take complete bundles first, because any warehouse can supply a component that is also ordered alone."""
-    wanted, taken = by_line(demand), list[Units]()
+    wanted = by_line(demand)
+    taken = list[Units]()
     for bundle in bundles:
-        for units in bundle.units(min(bundle.whole_in(wanted), bundles_in_stock(bundle.components, warehouse, stock))):
+        count = min(bundle.whole_in(wanted), bundles_in_stock(bundle.components, warehouse, stock))
+        for units in bundle.units(count):
             stock[warehouse, units.sku] -= units.quantity
             taken.append(units)
     components = {number for bundle in bundles for number in bundle.numbers()}
@@ -242,7 +246,8 @@ def _allocate_with_bundles(
 def _allocate_from(
     warehouse: str, demand: Sequence[Units], stock: dict[tuple[str, str], int]
 ) -> tuple[list[Units], list[Units]]:
-    taken, remaining = [], []
+    taken = []
+    remaining = []
     for units in demand:
         free = max(0, stock.get((warehouse, units.sku), 0))
         quantity = min(units.quantity, free)

@@ -40,7 +40,8 @@ def tasks(view: OrderView) -> Iterator[Task]:
     """Yield the order's tasks. One that never started is omitted once its order or parcel has ended."""
     steps = view.process.custom_steps
     for position, step in enumerate(steps.planned):
-        for parcel in physical_parcels(view) if step.before == "dispatch" else (0,):
+        parcels = physical_parcels(view) if step.before == "dispatch" else [0]
+        for parcel in parcels:
             task = Task(step, position, parcel, steps.run(step.name, parcel))
             if task.run.started or not (view.order.closed or is_cancelled(view, parcel) or _has_left(view, parcel)):
                 yield task
@@ -75,11 +76,13 @@ def blocks(view: OrderView, point: Point, parcel: int = 0) -> bool:
 
 def are_all_done(view: OrderView) -> bool:
     """Return True in the common case that every step is done and the order is unchanged. This only saves CPU time."""
-    order, steps = view.order, view.process.custom_steps
+    order = view.order
+    steps = view.process.custom_steps
     if order.cancel_reasons or order.edits or len(steps.runs) != len(steps.planned):
         return False
     for (_, parcel), run in steps.runs.items():
-        if parcel or run.status != "done" or run.calling or not run.started or run.started.address != order.address:
+        is_done = run.status == "done" and not run.calling
+        if parcel or not is_done or not run.started or run.started.address != order.address:
             return False
     return True
 
@@ -106,12 +109,12 @@ def awaits_signal(view: OrderView) -> bool:
 def is_stalled(view: OrderView, point: Point) -> bool:
     """Return whether a step up to this point waits or is a dead letter, as opposed to being about to finish."""
     points = POINTS[: POINTS.index(point) + 1]
-    return any(
-        (task.run.status in _WAITING and not withdrawal_cause(view, task))
-        or any((step, task.parcel, task.ordinal) in view.process.failed for step in (Step.CUSTOM, Step.UNDO))
-        for task in tasks(view)
-        if task.step.before in points
-    )
+    for task in tasks(view):
+        is_waiting = task.run.status in _WAITING and not withdrawal_cause(view, task)
+        has_failed = any((step, task.parcel, task.ordinal) in view.process.failed for step in (Step.CUSTOM, Step.UNDO))
+        if task.step.before in points and (is_waiting or has_failed):
+            return True
+    return False
 
 
 def withdrawal_cause(view: OrderView, task: Task) -> WithdrawalCause | None:
@@ -153,7 +156,9 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
 
     A step that is done or only waits stays valid if units are only removed. No step is undone for goods that have shipped.
     """
-    order, step, started = view.order, task.step, task.run.started
+    order = view.order
+    step = task.step
+    started = task.run.started
     if started is None or order.placed is None or task.run.status == "skipped" or not view.has_unshipped_goods():
         return False
     if _has_left(view, task.parcel) or (step.has_undo and not task.parcel and _has_shipped_goods(view)):

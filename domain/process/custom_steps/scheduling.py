@@ -23,7 +23,8 @@ def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool
     unplanned are about to replace unshipped ones.
     """
     for task in tasks(view):
-        run, cause = task.run, withdrawal_cause(view, task)
+        run = task.run
+        cause = withdrawal_cause(view, task)
         needs_result = run.calling and not cause and run.status in {"running", "timed_out"}
         if needs_result or is_calling(view, task):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
@@ -43,7 +44,10 @@ def _job(view: OrderView, task: Task, step: Step, *, calls: bool) -> DesiredJob:
 
 
 def _can_start(view: OrderView, task: Task, *, can_close: bool, has_owed_surplus: bool) -> bool:
-    order, payment, point = view.order, view.payment, task.step.before
+    """Return whether all earlier steps have finished, and nothing is stopping or changing the order."""
+    order = view.order
+    payment = view.payment
+    point = task.step.before
     if point != POINTS[0] and blocks(view, POINTS[POINTS.index(point) - 1], task.parcel):
         return False
     if point == "close":

@@ -35,8 +35,8 @@ def find_parcel(view: OrderView, name: str, parcel: int | None) -> int:
 
 def parse_key(view: OrderView, name: str, key: str) -> tuple[int, int]:
     """Return the parcel and the run number in a step's idempotency key."""
+    prefix, _, number = key.rpartition(":")
     for task in progress.tasks(view):
-        prefix, _, number = key.rpartition(":")
         is_own = task.step.name == name and progress.step_key(view, task).rpartition(":")[0] == prefix
         if is_own and number in map(str, range(1, task.run.number + 1)):
             return task.parcel, int(number)
@@ -49,7 +49,8 @@ def find_task(view: OrderView, name: str, parcel: int) -> Task | None:
 
 def obsolete_reason(view: OrderView, name: str, parcel: int) -> str:
     """Return why the step no longer takes a result, or an empty string if it does."""
-    task, run = find_task(view, name, parcel), view.process.custom_steps.run(name, parcel)
+    task = find_task(view, name, parcel)
+    run = view.process.custom_steps.run(name, parcel)
     is_cancelling = view.order.cancelling and view.order.is_ending() and not view.handed_over()
     if is_cancelling or progress.is_cancelled(view, parcel) or run.status == "cancelled":
         return f"{'the parcel' if parcel else 'the order'} is cancelled"

@@ -52,8 +52,10 @@ def current_subject(view: OrderView) -> outside.StepSubject:
 
 
 def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Start the step's run, or repeat its call. A step without code only starts, and then waits for a signal."""
     task = _require_task(view, key)
-    step, run = task.step, task.run
+    step = task.step
+    run = task.run
     if cause := progress.withdrawal_cause(view, task):  # an earlier attempt failed, so its outcome is unknown
         return StepResult(changes=_withdraw(view, task, cause, context))
     if run.started and run.status not in {"running", "timed_out"}:
@@ -94,11 +96,13 @@ def conclude_custom(view: OrderView, key: JobKey, response: outside.Answer, cont
 
 
 def begin_undo(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Withdraw the run and call the step's `undo`, or end an undo that an operator has skipped."""
     task = _require_task(view, key)
     if task.run.undo_skipped:  # no other attempt is in progress, because a job runs only once at a time
         ended = CustomStepReturned(name=task.step.name, parcel=task.parcel, outcome="unknown", at=context.now)
         return StepResult(changes=record(view, ended))
-    cause, started = progress.withdrawal_cause(view, task), task.run.started
+    cause = progress.withdrawal_cause(view, task)
+    started = task.run.started
     request = _request(view, task, started, undo=True) if started and task.step.has_undo else None
     return StepResult(changes=_withdraw(view, task, cause, context) if cause else (), request=request)
 
@@ -115,11 +119,13 @@ def conclude_undo(view: OrderView, key: JobKey, response: outside.Answer, contex
 def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Apply the step's `on_timeout`. If nothing is left to cancel, the order waits for an operator instead."""
     task = _require_task(view, key._replace(part=key.part - FIRST_TIMER_PART))
-    if (started := task.run.started) and started.deadline and context.now < started.deadline:
+    started = task.run.started
+    if started and started.deadline and context.now < started.deadline:
         return StepResult(again_after=started.deadline - context.now)
     action = "hold" if _may_have_lost_a_report(view, task, context) else task.step.on_timeout
     cancellation: Changes = ()
-    if action == "cancel" and not (view.order.to_plan() or len(view.handed_over()) < len(view.order.assignments)):
+    can_cancel = view.order.to_plan() or len(view.handed_over()) < len(view.order.assignments)
+    if action == "cancel" and not can_cancel:
         action = "hold"
     if action == "cancel":
         command = orders.RequestCancellation(
@@ -146,7 +152,8 @@ def _require_task(view: OrderView, key: JobKey) -> Task:
 
 def _may_have_lost_a_report(view: OrderView, task: Task, context: Context) -> bool:
     """Return whether the database lost events while the run was waiting, so that only a person can tell its result."""
-    restore, started = context.restore, task.run.started
+    restore = context.restore
+    started = task.run.started
     if restore is None or started is None or started.at > restore.at:
         return False
     return restore.confirmed or view.process.recovery.found_lost_calls
@@ -161,7 +168,8 @@ def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Cont
 
 def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
     """Describe the order as it was when the run started, so that every attempt and the undo get the same data."""
-    placed, results = require_placed(view), dict(task.run.inputs)
+    placed = require_placed(view)
+    results = dict(task.run.inputs)
     if undo and task.run.data:
         results[task.step.name] = task.run.data
     created = view.fulfillments[task.parcel].created if task.parcel else None

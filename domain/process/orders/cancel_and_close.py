@@ -41,6 +41,7 @@ def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Handle the timer of a custom step, the authorization or a hold. An expired hold cancels the unshipped goods."""
     if key.part >= FIRST_TIMER_PART:
         return time_out(view, key, context)
     if key.part == AUTHORIZATION:

@@ -106,7 +106,8 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
                 _lines_variable(view, ordered),
                 *_amount_variables(placed.total.amount, placed.total.currency),
             )
-        case Template.DELAYED if prepared := view.process.delay_email:
+        case Template.DELAYED if view.process.delay_email:
+            prepared = view.process.delay_email
             day = [("expected_on", prepared.expected_on.isoformat())] if prepared.expected_on else []
             return "order_delayed", (_lines_variable(view, prepared.units), *day)
         case Template.REFUNDED:
@@ -124,9 +125,12 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
 def _shipped_email(view: OrderView, number: int) -> EmailContent:
     parcel = view.fulfillments[number]
     tracking = (parcel.tracking or "") if parcel.is_numbered else ""
-    has_carrier = tracking and parcel.carrier not in {"", MANUAL}
-    link = [("tracking_url", parcel.tracking_url)] if parcel.tracking_url else []
-    return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []), *link)
+    variables = [("tracking", tracking)]
+    if tracking and parcel.carrier not in {"", MANUAL}:
+        variables.append(("carrier", parcel.carrier))
+    if parcel.tracking_url:
+        variables.append(("tracking_url", parcel.tracking_url))
+    return "parcel_shipped", tuple(variables)
 
 
 def _return_email(view: OrderView, number: int, email: ReturnEmail) -> EmailContent:
@@ -162,14 +166,16 @@ def _cancelled_email(view: OrderView, cancellation: int) -> EmailContent:
 
 def _edited_email(view: OrderView, number: int) -> EmailContent:
     """Return the email for an edit. It states the change of the total, because the total includes cancelled units."""
-    edit, surcharge = view.order.edits[number - 1], view.payment.surcharges.get(number)
+    edit = view.order.edits[number - 1]
+    surcharge = view.payment.surcharges.get(number)
     request = edit.request
     added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in request.ordered_lines()]
     charged = surcharge.amount.amount if surcharge and surcharge.status == "captured" else 0
+    direction = "higher" if edit.increase > 0 else "lower"
     return "order_edited", (
         _lines_variable(view, added),
         ("removed", _lines_variable(view, request.units)[1]),
-        ("change", "higher" if edit.increase > 0 else "lower" if edit.increase else "none"),
+        ("change", direction if edit.increase else "none"),
         *_amount_variables(abs(edit.increase), require_placed(view).total.currency),
         ("second_payment", str(request.due if request.paid_by else charged)),
     )

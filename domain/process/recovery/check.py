@@ -83,19 +83,10 @@ def record_lost_calls(
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
     draft, refunds = _record(draft, response)
-    is_suspect = bool(lost) or (
-        confirmed and context.restore is not None and context.restore.follows(require_placed(view))
-    )
-    if is_suspect:
+    is_in_backup = confirmed and context.restore is not None and context.restore.follows(require_placed(view))
+    if lost or is_in_backup:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
-        unverifiable = list(_unverifiable(draft.view, response, context))
-        is_repeated_check = HoldReason.RECOVERY in view.order.holds
-        is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, context)
-        may_have_shipped = unverifiable or view.process.recovery.shipped
-        if may_have_shipped and is_ready and (plan := plan_for_a_report(draft.view, context)):
-            draft.doubts += view.process.recovery.doubts if is_repeated_check else ()
-            draft.apply(plan)
-        draft.doubts += unverifiable
+        _doubt_remaining_steps(draft, view, response)
     unconfirmed = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
     if unconfirmed:
         draft.doubts.append("an approved refund may already have been paid")
@@ -103,6 +94,20 @@ def record_lost_calls(
         order = draft.view.order
         unconfirmed.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))
     return _finish(draft, response, found, unconfirmed)
+
+
+def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.LostCalls) -> None:
+    """Add the doubts that a lack of evidence leaves. If goods may have shipped, plan the parcels for staff to report."""
+    unverifiable = list(_unverifiable(draft.view, response, draft.context))
+    is_repeated_check = HoldReason.RECOVERY in before.order.holds
+    is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, draft.context)
+    may_have_shipped = unverifiable or before.process.recovery.shipped
+    if may_have_shipped and is_ready:
+        plan = plan_for_a_report(draft.view, draft.context)
+        if plan and is_repeated_check:  # the plan releases the earlier hold
+            draft.doubts += before.process.recovery.doubts
+        draft.apply(plan)
+    draft.doubts += unverifiable
 
 
 def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
@@ -139,7 +144,8 @@ def _unverifiable(view: OrderView, response: outside.LostCalls, context: Context
     """Yield why the lack of evidence does not show that the order's remaining steps are still to be done."""
     may_have_shipped = view.has_unshipped_goods() and _was_ready_to_ship(view, context)
     for service in response.unverifiable:
-        if _can_repeat_a_call(view) if service == "payment" else may_have_shipped:
+        matters = _can_repeat_a_call(view) if service == "payment" else may_have_shipped
+        if matters:
             yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
@@ -162,7 +168,8 @@ def _was_ready_to_ship(view: OrderView, context: Context) -> bool:
 
 def _ships_without_evidence(view: OrderView, response: outside.LostCalls, context: Context) -> bool:
     """Return whether staff can ship the goods with neither a capture nor a new label following."""
-    placed, payment = require_placed(view), view.payment
+    placed = require_placed(view)
+    payment = view.payment
     parcels = [parcel for parcel in view.fulfillments.values() if not (parcel.handed_over or parcel.stood_down)]
     is_pickup = placed.service is Service.PICK_UP and not any(parcel.pick for parcel in parcels)
     setups = [WarehouseSetup.of(parcel.created) for parcel in parcels if parcel.created]
@@ -190,7 +197,8 @@ def _finish(
     draft: Draft, response: outside.LostCalls, found: Sequence[str], unconfirmed: Sequence[LocalJobKey]
 ) -> Changes:
     """Add the event that ends the check, and the hold if there are doubts about goods or a capture."""
-    view, now = draft.view, draft.context.now
+    view = draft.view
+    now = draft.context.now
     doubts = [*draft.doubts, f"the providers show: {', '.join(found)}"] if draft.doubts and found else draft.doubts
     earlier = view.process.recovery.doubts if HoldReason.RECOVERY in view.order.holds else ()
     checked = RecoveryChecked(
@@ -204,7 +212,6 @@ def _finish(
     )
     draft.apply(((process_stream(view.order_id), (checked,)),))
     if doubts and not view.order.is_ending() and _can_repeat_a_call(view):
-        draft.apply(
-            on_order(view, PlaceHold(reason=HoldReason.RECOVERY, note="; ".join(doubts), by="recovery", at=now))
-        )
+        hold = PlaceHold(reason=HoldReason.RECOVERY, note="; ".join(doubts), by="recovery", at=now)
+        draft.apply(on_order(view, hold))
     return tuple(draft.changes)

@@ -1,5 +1,6 @@
 """The working state of a recovery check: the order so far, and the lost calls that are not yet recorded."""
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
@@ -59,7 +60,8 @@ class Call(NamedTuple):
             case outside.PaymentAuthorized(amount=amount, reference=reference):
                 return f"{format_money(amount)} authorized ({reference})"
             case outside.PaymentCaptured(amount=amount, reference=reference):
-                return f"{format_money(amount)} captured {f'for {parcel}' if self.job.part else 'at checkout'} ({reference})"
+                purpose = f"for {parcel}" if self.job.part else "at checkout"
+                return f"{format_money(amount)} captured {purpose} ({reference})"
             case outside.PaymentRefunded(amount=amount, reference=reference):
                 return f"{format_money(amount)} refunded ({reference})"
             case outside.PaymentVoided(reference=reference):
@@ -115,7 +117,12 @@ class Draft:
 
     def take(self, step: Step, part: int | None = None) -> Call | None:
         """Remove and return the earliest unrecorded call of one step."""
-        return next((self.take_key(call.key) for call in self.of_step(step, part)), None)
+        calls = self.of_step(step, part)
+        return self.take_key(calls[0].key) if calls else None
+
+    def take_each(self, step: Step) -> Iterator[Call]:
+        """Remove and yield the unrecorded calls of one step, one at a time."""
+        return iter(lambda: self.take(step), None)
 
     def take_key(self, key: str) -> Call | None:
         """Remove and return the unrecorded call with this key."""

@@ -46,15 +46,21 @@ _CONCLUDE: Mapping[Step, Callable[[OrderView, JobKey, outside.Answer, Context], 
 
 def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     """Return the draft with the parcel calls recorded, or else with a doubt and the parcels that have shipped."""
-    trial, savepoint = draft.copy(), draft.context.stock.savepoint()
+    trial = draft.copy()
+    savepoint = draft.context.stock.savepoint()
     paid = {call.job.part for call, _ in _captures(draft)}
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     doubt = ""
     for number in sorted({*paid, *response.shipped, *(call.job.part for call in calls)}):
-        if doubt := _plan(trial, number) or _other_warehouse(trial, number, response):
+        doubt = _plan(trial, number)
+        if not doubt:
+            doubt = _other_warehouse(trial, number, response)
+        if doubt:
             break
         _record_parcel(trial, number, response.shipped.get(number), paid=number in paid)
-    if not (doubt := doubt or next(_unconfirmed_contents(draft, trial, response), "")):
+    if not doubt:
+        doubt = next(_unconfirmed_contents(draft, trial, response), "")
+    if not doubt:
         return trial
     draft.context.stock.roll_back(savepoint)
     draft.doubts.append(doubt)
@@ -85,11 +91,13 @@ def record_charged_surplus(draft: Draft) -> Draft:
     Otherwise a worker would refund that capture, or ship the units again.
     """
     for call, amount in _captures(draft):
-        number, parcel = call.job.part, draft.view.fulfillments.get(call.job.part)
+        number = call.job.part
+        parcel = draft.view.fulfillments.get(call.job.part)
         may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled
         if not may_be_surplus:
             continue
-        trial, savepoint = draft.copy(), draft.context.stock.savepoint()
+        trial = draft.copy()
+        savepoint = draft.context.stock.savepoint()
         if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
             trial.apply(
                 departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
@@ -114,7 +122,8 @@ def plan_for_a_report(view: OrderView, context: Context) -> Changes:
     order = view.order
     has_stock = all(stream in context.stock for stream in stock_to_allocate(view, context.warehouses))
     is_blocked = order.holds.keys() - {HoldReason.RECOVERY} or order.cancelling
-    if is_blocked or split_physical_and_digital(order)[1] or not (order.to_plan() and has_stock):
+    _, digital = split_physical_and_digital(order)
+    if is_blocked or digital or not (order.to_plan() and has_stock):
         return ()
     release = on_order(view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
     savepoint = context.stock.savepoint()
@@ -128,7 +137,8 @@ def plan_for_a_report(view: OrderView, context: Context) -> Changes:
 
 def record_shipment(view: OrderView, number: int, context: Context, tracking: str = "", carrier: str = "") -> Changes:
     """Record that a parcel has shipped. Without a tracking number, it counts as delivered after the usual time."""
-    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
     if tracking or parcel.tracking or not parcel.needs_label():
         return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
     handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
@@ -160,7 +170,7 @@ def with_count_check(view: OrderView, number: int, report: Changes, context: Con
     return report + question_later_count(after(view, report), number, context)
 
 
-def _plan(draft: Draft, number: int) -> str:
+def _plan(draft: Draft, number: int) -> str:  # noqa: PLR0911 - one case per reason
     """Allocate stock if the parcel does not exist. Return why that does not produce the lost parcel, or ""."""
     order = draft.view.order
     parcel = draft.view.fulfillments.get(number)
@@ -168,9 +178,13 @@ def _plan(draft: Draft, number: int) -> str:
         return f"the contents of parcel {number} are unknown"  # an earlier check could not confirm them
     if parcel:
         return ""
-    if order.holds or order.cancelling or not order.to_plan():
-        state = "on hold" if order.holds else "being cancelled" if order.cancelling else "planned differently"
-        return f"parcel {number} was created after the backup, in which the order is {state}"
+    created = f"parcel {number} was created after the backup"
+    if order.holds:
+        return f"{created}, in which the order is on hold"
+    if order.cancelling:
+        return f"{created}, in which the order is being cancelled"
+    if not order.to_plan():
+        return f"{created}, in which the order is planned differently"
     draft.apply(allocate(draft.view, JobKey(draft.view.order_id, Step.ALLOCATE), draft.context).changes)
     if number not in draft.view.fulfillments:
         return f"the restored stock does not produce parcel {number}; a stock delivery may have been lost"
@@ -191,8 +205,9 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
     parcel = draft.view.fulfillments[number]
     if parcel.handed_over or parcel.stood_down:
         return
-    if parcel.open and (call := draft.take_key(parcel.open_key)):
-        _conclude(draft, call)
+    pending = draft.take_key(parcel.open_key) if parcel.open else None
+    if pending:
+        _conclude(draft, pending)
     elif parcel.open and (paid or any(draft.of_step(step, number) for step in _CONCLUDE)):
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
     while call := _next_call(draft, number):
@@ -215,16 +230,19 @@ def _next_call(draft: Draft, number: int) -> Call | None:
     was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
     picks = [call.answer for call in draft.of_step(Step.PICK, number)]
     was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
-    if parcel.tracking and (was_cancelled or was_refused) and (pick := draft.take(Step.PICK, number)):
-        return pick  # a pick is cancelled or refused before its label is refunded
+    if parcel.tracking and picks and (was_cancelled or was_refused):
+        return draft.take(Step.PICK, number)  # a pick is cancelled or refused before its label is refunded
     label_call = draft.take(Step.REFUND_LABEL if parcel.tracking else Step.LABEL, number)
-    if label_call or not (parcel.tracking or not parcel.needs_label()):
+    lacks_label = parcel.needs_label() and not parcel.tracking
+    if label_call or lacks_label:
         return label_call
     return draft.take(Step.PICK, number) or draft.take(Step.HAND_OVER, number)
 
 
 def _started(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
-    key, ordinal, now = call.key, call.job.ordinal, draft.context.now
+    key = call.key
+    ordinal = call.job.ordinal
+    now = draft.context.now
     match call.job.step:
         case Step.LABEL:
             return fulfillments.LabelStarted(key=key, ordinal=ordinal, at=now, address=draft.view.order.address)
@@ -257,11 +275,7 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
         yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
     left = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
     unpaid = [number for number in left if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
-    confirmed: list[int] = []
-    captures = _captures(after)
-    while match := next((c for c in captures if c[1] == parcel_value(view, c[0].job.part, after=confirmed)), None):
-        captures.remove(match)
-        confirmed.append(match[0].job.part)
+    confirmed, captures = _match_captures(after)
     if captures:  # one capture can pay for several parcels, and Stripe reports the key of only the last one
         captured = sum(amount.amount for _, amount in captures) + _captured_without_key(after, response)
         value = 0
@@ -277,6 +291,20 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
             yield f"the contents of parcel {number} are unknown"
         elif number not in confirmed and after.of_step(Step.PICK, number):  # a short pick caused another request
             yield f"parcel {number} was picked again, so units may have been missing from it"
+
+
+def _match_captures(draft: Draft) -> tuple[list[int], list[tuple[Call, Money]]]:
+    """Return the parcels whose value equals their capture, in a possible order of capture, and the other captures."""
+    matched: list[int] = []
+    captures = _captures(draft)
+    while True:
+        for call, amount in captures:
+            if amount == parcel_value(draft.view, call.job.part, after=matched):
+                captures.remove((call, amount))
+                matched.append(call.job.part)
+                break  # start again, because the first capture also pays for shipping
+        else:
+            return matched, captures
 
 
 def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:
@@ -311,5 +339,6 @@ def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
         return True
     digital = {line.number for line in require_placed(view).lines if line.digital}
     to_plan = sum(units.quantity for units in before.view.order.to_plan() if units.line not in digital)
-    labelled = [call.lost.units for call in before.of_step(Step.LABEL, number)][-1:]
-    return sum(units.quantity for units in parcel.units) == to_plan and to_plan in {1, *labelled}
+    labels = before.of_step(Step.LABEL, number)
+    is_count_confirmed = to_plan == 1 or (bool(labels) and labels[-1].lost.units == to_plan)
+    return sum(units.quantity for units in parcel.units) == to_plan and is_count_confirmed

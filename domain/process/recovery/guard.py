@@ -32,32 +32,36 @@ from orderwright.domain.process.stock.allocation import stock_to_allocate
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
 
 _DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}
-_MIN_WAIT, _MAX_WAIT = timedelta(seconds=1), timedelta(minutes=1)
+_MIN_WAIT = timedelta(seconds=1)
+_MAX_WAIT = timedelta(minutes=1)
 
 
 def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
     """Return a result that keeps the job from starting, or None if the order is safe to process."""
-    restore, recovery = context.restore, view.process.recovery
+    restore = context.restore
+    recovery = view.process.recovery
     if restore is None or key.step in {Step.RECOVER, Step.NOTIFY}:
         return None
     if recovery.requested_at:
-        return StepResult(again_after=min(max((context.now - recovery.requested_at) / 10, _MIN_WAIT), _MAX_WAIT))
+        waited = context.now - recovery.requested_at
+        return StepResult(again_after=min(max(waited / 10, _MIN_WAIT), _MAX_WAIT))
     is_checked = recovery.restored_at is not None and recovery.restored_at >= restore.at
     if not is_checked and restore.may_affect(require_placed(view)):
         changes = ((process_stream(key.order_id), (RecoveryRequested(at=context.now),)),)
         return StepResult(changes=changes, again_after=_MIN_WAIT)
     if doubts := reason_to_confirm(view, (key.step, key.part, key.ordinal)):
         return StepResult(failed=f"the database was restored, and {doubts}. Retry this job only if it is still needed")
-    if recovery.unrecorded and (reversal := _start_lost_reversal(view, key, context)):
+    if reversal := _start_lost_reversal(view, key, context):
         return StepResult(changes=reversal)
     return _instead_of_dispatch(view, key, context) if recovery.shipped else None
 
 
 def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Changes:
     """Start the lost refund of the job's label, or the lost cancellation of its pick, to look up the result."""
-    if key.step not in {Step.PICK, Step.HAND_OVER, Step.SHIP}:
+    if not view.process.recovery.unrecorded or key.step not in {Step.PICK, Step.HAND_OVER, Step.SHIP}:
         return ()
-    parcel, parcel_id = view.fulfillments[key.part], fulfillment_id(key.order_id, key.part)
+    parcel = view.fulfillments[key.part]
+    parcel_id = fulfillment_id(key.order_id, key.part)
     event: StandDownStarted | LabelRefundStarted
     if key.step is Step.SHIP:
         ordinal = parcel.stand_downs + 1
@@ -87,17 +91,16 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
         return StepResult(changes=plan + on_order(after(view, plan), hold))
     if check := question_later_count(view, key.part, context):
         return StepResult(changes=check)
-    series, lost = (
-        f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}",
-        view.process.recovery.unrecorded,
-    )
+    series = f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}"
+    lost = view.process.recovery.unrecorded
     is_last_call = f"{series}:{key.ordinal}" in lost and f"{series}:{key.ordinal + 1}" not in lost
     return None if is_last_call else StepResult(changes=record_shipment(view, key.part, context))
 
 
 def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
     """Withdraw a parcel, so that its units get a new number. The providers know its number for other goods."""
-    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
     return (
         on_fulfillment(view, number, StandDown(reason="number used before the restore", at=context.now))
         + on_order(view, ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now))

@@ -25,7 +25,9 @@ def unrecorded_parcels(view: OrderView) -> list[int]:
     for other in sorted(view.fulfillments.keys() - noted.keys()):
         if reported := next((number for number in lost if _is_reported_as(view, number, other)), 0):
             lost.remove(reported)
-    return lost or (sorted(noted) if _unexplained_captures(view) > 0 else [])
+    if not lost and _unexplained_captures(view) > 0:
+        return sorted(noted)
+    return lost
 
 
 def have_all_goods_left(view: OrderView) -> bool:
@@ -45,8 +47,10 @@ def _is_reported_as(view: OrderView, number: int, other: int) -> bool:
 
     A parcel that the backup contains has the same number at the providers, unless it was withdrawn.
     """
-    recovery, report = view.process.recovery, view.fulfillments[other]
-    noted_at, left_at = recovery.shipped[number], report.as_shipped().left_at
+    recovery = view.process.recovery
+    report = view.fulfillments[other]
+    noted_at = recovery.shipped[number]
+    left_at = report.as_shipped().left_at
     is_digital = not (report.created and report.created.warehouse)
     if is_digital or left_at is None or left_at < noted_at:
         return False

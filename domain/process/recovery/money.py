@@ -6,6 +6,8 @@ backup, count as made at the provider. The order then neither collects nor retur
 
 from datetime import datetime
 
+from msgspec.structs import replace
+
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
@@ -39,7 +41,7 @@ def belongs_to_another_order(draft: Draft) -> bool:
 def reserve_all_keys(draft: Draft) -> None:
     """Keep the order from using any of the lost payment keys, without recording their money."""
     for step in STEPS:
-        while call := draft.take(step):
+        for call in draft.take_each(step):
             _reserve(draft, call)
 
 
@@ -47,11 +49,16 @@ def record_first_authorization(draft: Draft) -> None:
     """Finish the operation that was pending in the backup, and record the authorization that allowed the allocation."""
     pending = draft.view.payment.open
     draft.void_attempted = bool(draft.view.payment.void_failed or (pending and pending.operation == "void"))
-    if pending and (call := draft.take_key(pending.key)):
-        _conclude(draft, call)
-    elif pending and any(draft.of_step(step) for step in STEPS):  # later operations show that it has ended
-        draft.apply(on_payment(draft.view, payments.RecordNotDone(at=draft.context.now)))
-    while draft.view.payment.authorized is None and (call := draft.take(Step.AUTHORIZE)):
+    if pending:
+        call = draft.take_key(pending.key)
+        if call:
+            _conclude(draft, call)
+        elif any(draft.of_step(step) for step in STEPS):  # later operations show that it has ended
+            draft.apply(on_payment(draft.view, payments.RecordNotDone(at=draft.context.now)))
+    while draft.view.payment.authorized is None:
+        call = draft.take(Step.AUTHORIZE)
+        if call is None:
+            break
         _record_authorization(draft, call)
 
 
@@ -63,21 +70,24 @@ def record_payments(draft: Draft) -> None:
             draft.calls.remove(call)
             _record_capture(draft, call)
         if following is None:
-            while call := draft.take(Step.VOID):
+            for call in draft.take_each(Step.VOID):
                 _record_void(draft, call)
             return
         payment = draft.view.payment
         # Each authorization gets one attempt to void it. The void of the next one has a later key.
         can_void = payment.remainder() > 0 and not draft.void_attempted
-        if can_void and (call := draft.take_key(f"{draft.view.order_id}:void:{payment.voids + 1}")):
-            _record_void(draft, call)
+        void = draft.take_key(f"{draft.view.order_id}:void:{payment.voids + 1}") if can_void else None
+        if void:
+            _record_void(draft, void)
         draft.void_attempted = False
         draft.calls.remove(following)
         _record_authorization(draft, following)
 
 
 def _record_authorization(draft: Draft, call: Call) -> None:
-    view, now, answer = draft.view, draft.context.now, call.answer
+    view = draft.view
+    now = draft.context.now
+    answer = call.answer
     # The assessment also plans the custom steps, so with those it must run again.
     if view.order.risk is None and not view.payment.authorizations and not draft.context.policy.has_custom_steps:
         reasons = ("passed before the database was restored",)
@@ -92,9 +102,8 @@ def _record_authorization(draft: Draft, call: Call) -> None:
             "another order with the same ID, cancel this order and submit it under a new ID"
         )
     token = view.order.payment_token
-    _add(
-        draft, payments.AuthorizationStarted(key=call.key, ordinal=call.job.ordinal, amount=amount, token=token, at=now)
-    )
+    started = payments.AuthorizationStarted(key=call.key, ordinal=call.job.ordinal, amount=amount, token=token, at=now)
+    _add(draft, started)
     _conclude(draft, call)
 
 
@@ -109,23 +118,27 @@ def _conclude(draft: Draft, call: Call) -> None:
 
 def _next_capture(draft: Draft, following: Call | None) -> Call | None:
     """Return a capture on the current authorization, preferring one that matches its parcel's value."""
-    payment, outstanding = draft.view.payment, outstanding_value(draft.view).amount
+    payment = draft.view.payment
+    outstanding = outstanding_value(draft.view).amount
 
     def is_current(call: Call) -> bool:
-        if following is None or not isinstance(call.answer, outside.PaymentCaptured):
-            return following is None
+        if following is None:
+            return True
+        if not isinstance(call.answer, outside.PaymentCaptured):
+            return False
         if call.lost.payment:
             return call.lost.payment == payment.reference
         # A new authorization is for the amount that was still unpaid.
         unpaid = following.answer.amount.amount if isinstance(following.answer, outside.PaymentAuthorized) else 0
         return call.answer.amount.amount <= min(payment.remainder(), outstanding - unpaid)
 
-    calls = sorted(filter(is_current, draft.of_step(Step.CAPTURE)), key=lambda call: not _pays_for_parcel(draft, call))
-    return calls[0] if calls else None
+    calls = [call for call in draft.of_step(Step.CAPTURE) if is_current(call)]
+    return max(calls, key=lambda call: _pays_for_parcel(draft, call), default=None)
 
 
 def _pays_for_parcel(draft: Draft, call: Call) -> bool:
-    view, parcel = draft.view, draft.view.fulfillments.get(call.job.part)
+    view = draft.view
+    parcel = draft.view.fulfillments.get(call.job.part)
     if parcel is None or not parcel.handed_over or not isinstance(call.answer, outside.PaymentCaptured):
         return False
     is_possible = not view.payment.is_paid(call.subject) and call.answer.amount.amount <= view.payment.remainder()
@@ -133,7 +146,10 @@ def _pays_for_parcel(draft: Draft, call: Call) -> bool:
 
 
 def _record_capture(draft: Draft, call: Call) -> None:
-    view, now, answer = draft.view, draft.context.now, call.answer
+    """Record a capture for its parcel if the amounts match, and otherwise as made at the provider."""
+    view = draft.view
+    now = draft.context.now
+    answer = call.answer
     if not isinstance(answer, outside.PaymentCaptured):
         _reserve(draft, call)
     elif _pays_for_parcel(draft, call):
@@ -171,28 +187,26 @@ def _record_void(draft: Draft, call: Call) -> None:
 def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
     """Record the refunds. Return the successful ones that the backup does not explain."""
     unexplained = []
-    while call := draft.take(Step.REFUND):
-        payment, answer, now = draft.view.payment, call.answer, draft.context.now
+    for call in draft.take_each(Step.REFUND):
+        payment = draft.view.payment
+        answer = call.answer
+        now = draft.context.now
         known = {*payment.external_refunds, *(share.reference for _, _, share in payment.shares())}
         if not isinstance(answer, outside.PaymentRefunded) or answer.reference in known:
             _reserve(draft, call)
         elif number := _approved_refund(payment, call, answer, restored_at):
-            _add(
-                draft,
-                payments.RefundStarted(
-                    key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
-                ),
+            started = payments.RefundStarted(
+                key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
             )
+            _add(draft, started)
             _conclude(draft, call)
         else:
             receipt = payment.receipts.get(call.subject)
-            reference = call.lost.payment or (receipt.authorization if receipt else payment.reference) or ""
-            _add(
-                draft,
-                payments.RefundedExternally(
-                    payment=reference, reference=answer.reference, amount=answer.amount, at=now
-                ),
+            recorded = receipt.authorization if receipt else payment.reference
+            refunded = payments.RefundedExternally(
+                payment=call.lost.payment or recorded or "", reference=answer.reference, amount=answer.amount, at=now
             )
+            _add(draft, refunded)
             _reserve(draft, call)
             unexplained.append(call)
     return unexplained
@@ -215,27 +229,27 @@ def _approved_refund(payment: payments.Payment, call: Call, refunded: outside.Pa
 
 def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None:
     """Record what only the payments' states show, such as a void at Stripe, which has no key."""
-    view, now = draft.view, draft.context.now
+    view = draft.view
+    now = draft.context.now
     if any(next(differences(view.order_id, view.payment, state, now), None) for state in states.values()):
         draft.apply(compare(view, states, now))
         draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
 
 
 def _reserve(draft: Draft, call: Call, capture_id: str = "") -> None:
-    answer, operation = call.answer, call.job.step.value
-    moved = (
-        answer
-        if isinstance(answer, outside.PaymentRefunded) or (capture_id and isinstance(answer, outside.PaymentCaptured))
-        else None
-    )
+    """Keep the order from using the call's key again, and note the money that a refund or a capture moved with it."""
+    answer = call.answer
     reserved = payments.ReservedKey(
         key=call.key,
-        operation=operation,  # type: ignore[arg-type]
-        amount=moved.amount if moved else None,
-        reference=moved.reference if moved else "",
+        operation=call.job.step.value,  # type: ignore[arg-type]
         capture_id=capture_id,
-        request_digest=answer.request_digest if isinstance(answer, outside.PaymentRefunded) else "",
     )
+    if isinstance(answer, outside.PaymentRefunded):
+        reserved = replace(
+            reserved, amount=answer.amount, reference=answer.reference, request_digest=answer.request_digest
+        )
+    elif capture_id and isinstance(answer, outside.PaymentCaptured):
+        reserved = replace(reserved, amount=answer.amount, reference=answer.reference)
     _add(draft, payments.PaymentKeysReserved(keys=(reserved,), at=draft.context.now))
 
 

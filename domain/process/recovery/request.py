@@ -28,14 +28,17 @@ def begin_recover(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside.FindLostCalls:
     """Describe the calls that the order can have made since its last recorded event."""
-    placed, payment = require_placed(view), view.payment
+    placed = require_placed(view)
+    payment = view.payment
     parcels = {number: parcel for number, parcel in view.fulfillments.items() if not parcel.stood_down}
     ids = [fulfillment_id(view.order_id, number) for number in parcels]
     all_ids = [fulfillment_id(view.order_id, number) for number in view.fulfillments]  # a withdrawn one may have left
     captures = {**payment.captured, **payment.external_captures}
     unsent = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
     prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []
-    of_edits, edit = {item.reference for item in payment.surcharges.values()}, view.order.editing
+    of_edits = {item.reference for item in payment.surcharges.values()}
+    edit = view.order.editing
+    next_edit = len(view.order.edits) + 1 if view.has_unshipped_goods() else 0
     return outside.FindLostCalls(
         key=f"{view.order_id}:recover",
         order_id=view.order_id,
@@ -62,7 +65,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         next_return=len(view.returns.by_number) + 1 if view.handed_over() else 0,
         sender=next(sender for sender in ("carrier", "person", policy.sender) if sender in policy.senders()),
         staff_buy_labels=any(item.sender == "person" and item.buys_label for item in policy.warehouse_setups.values()),
-        next_edit=edit.number if edit else len(view.order.edits) + 1 if view.has_unshipped_goods() else 0,
+        next_edit=edit.number if edit else next_edit,
         edit_token=edit.token if edit else "",
         read_payments=policy.sync_payments,
         lost_period=None if restore.confirmed else (restore.since, restore.at),
@@ -86,7 +89,8 @@ def unrecorded(view: OrderView, keys: Iterable[str], captures: Iterable[str]) ->
 
 def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
     """Yield each series of idempotency keys that the order has used, with its first ordinal that has no result."""
-    payment, order_id = view.payment, view.order_id
+    payment = view.payment
+    order_id = view.order_id
     used = {f"{order_id}:auth": payment.authorizations, f"{order_id}:void": payment.voids}
     used |= {f"{parcel}:capture": count for parcel, count in payment.captures.items()}
     used |= {f"{parcel}:refund:{share.ordinal}": share.tries for _, parcel, share in payment.shares()}
@@ -101,9 +105,11 @@ def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
             "scan": parcel.hand_overs,
         }
         used |= {f"{fulfillment_id(order_id, number)}:{kind}": count for kind, count in counts.items()}
-        pending |= {parcel.open_key} if parcel.open else set()
+        if parcel.open:
+            pending.add(parcel.open_key)
     for number, item in view.returns.by_number.items():
         used[f"{order_id}:return:{number}:label"] = item.label.calls
-        pending |= {item.label.open.key} if item.label.open else set()
+        if item.label.open:
+            pending.add(item.label.open.key)
     for series, count in used.items():
         yield series, count if f"{series}:{count}" in pending else count + 1

@@ -19,8 +19,10 @@ from orderwright.domain.streams import order_stream, payment_stream
 
 def record_lost_edits(draft: Draft) -> bool:
     """Record the edits that only their payments reveal. Return whether there are any."""
-    order, now = draft.view.order, draft.context.now
-    numbers = range(len(order.edits) + 1, max((c.job.part for c in draft.of_step(Step.SURCHARGE)), default=0) + 1)
+    order = draft.view.order
+    now = draft.context.now
+    last_paid = max((call.job.part for call in draft.of_step(Step.SURCHARGE)), default=0)
+    numbers = range(len(order.edits) + 1, last_paid + 1)
     if not numbers:
         return False
     events: list[StreamEvent] = []
@@ -39,8 +41,9 @@ def record_lost_edits(draft: Draft) -> bool:
 
 def record_surcharges(draft: Draft) -> None:
     """Record each edit's authorization, followed by its capture or void."""
-    while call := draft.take(Step.SURCHARGE):
-        number, answer = call.job.part, call.answer
+    for call in draft.take_each(Step.SURCHARGE):
+        number = call.job.part
+        answer = call.answer
         surcharge = draft.view.payment.surcharges.get(number)
         if surcharge and surcharge.is_settled():
             if isinstance(answer, outside.PaymentCaptured):
@@ -60,8 +63,12 @@ def record_surcharges(draft: Draft) -> None:
 
 def _started(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments.PaymentEvent, ...]:
     """Return the events that start the call, including an authorization that the gateway no longer reports."""
-    view, number, now, key = draft.view, call.job.part, draft.context.now, call.key
-    surcharge, first = view.payment.surcharges.get(number), key_of(view.order_id, number, "authorize")
+    view = draft.view
+    number = call.job.part
+    now = draft.context.now
+    key = call.key
+    surcharge = view.payment.surcharges.get(number)
+    first = key_of(view.order_id, number, "authorize")
     amount = surcharge.amount if surcharge else replace(require_placed(view).total, amount=0)
     amount = getattr(answer, "amount", amount)
     events: list[payments.PaymentEvent] = []
@@ -76,7 +83,5 @@ def _started(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments
     if key == key_of(view.order_id, number, "void"):
         return (*events, payments.VoidStarted(key=key, ordinal=1, at=now))
     capture = capture_id(view.order_id, number)
-    return (
-        *events,
-        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=now),
-    )
+    started = payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=now)
+    return (*events, started)

@@ -54,9 +54,11 @@ def begin(view: OrderView, job: Job, context: Context) -> StepResult:
 
     The step is finished when the process manager no longer schedules it.
     """
-    if context.restore and (wait := recovery.recover_first(view, job.key, context)) is not None:
+    wait = recovery.recover_first(view, job.key, context) if context.restore else None
+    if wait is not None:
         return wait
-    if context.policy.sync_payments and (sync := sync_first(view, job.key, context)) is not None:
+    sync = sync_first(view, job.key, context) if context.policy.sync_payments else None
+    if sync is not None:
         return sync
     result = DEFINITIONS[job.key.step].begin(view, job.key, context)
     return recovery.look_up_first(view, result) if context.restore else result
@@ -104,4 +106,5 @@ def stock_to_conclude(view: OrderView, key: JobKey) -> set[str]:
     return streams(view, key.part) if streams else set()
 
 
-_MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(days=1)
+_MIN_POLL_DELAY = timedelta(seconds=1)
+_MAX_POLL_DELAY = timedelta(days=1)

@@ -12,7 +12,8 @@ _CUSTOM_STEP_VERBS = {Step.CUSTOM: "run", Step.UNDO: "undo", Step.EXPIRE: "time 
 def describe_job(view: OrderView, job: JobKey) -> str:
     """Return a verb phrase that names the job's custom step, parcel, return or edit."""
     part = job.part - FIRST_TIMER_PART if job.step is Step.EXPIRE else job.part
-    if job.step in _CUSTOM_STEP_VERBS and (task := task_of(view, part, job.ordinal)):
+    task = task_of(view, part, job.ordinal) if job.step in _CUSTOM_STEP_VERBS else None
+    if task:
         return f"{_CUSTOM_STEP_VERBS[job.step]} the step {task.label}"
     subject = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}.get(job.step, "parcel")
     suffix = f" ({subject} {job.part})" if job.part and job.step not in {Step.EXPIRE, Step.CANCEL, Step.VOID} else ""

@@ -66,13 +66,7 @@ def is_rejected_refund(view: OrderView, key: JobKey) -> bool:
     """Return whether the job is for a refund that is still owed and has no pending call, as after a rejection."""
     if key.step is not Step.REFUND or is_open(view, key):
         return False
-    owed = {
-        share.ordinal
-        for refund in view.payment.refunds.values()
-        for share in refund.shares.values()
-        if share.is_unsent()
-    }
-    return key.ordinal in owed
+    return any(share.ordinal == key.ordinal and share.is_unsent() for _, _, share in view.payment.shares())
 
 
 def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
