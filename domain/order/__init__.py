@@ -1,6 +1,7 @@
-"""The order aggregate: its commands, events, state and decision function."""
+"""The order aggregate: read its events, its state, then its commands."""
 
 from orderwright.domain.order.commands import (
+    DECIDER,
     CancelOpenLines,
     ChangePaymentToken,
     ChangeShippingAddress,
@@ -14,8 +15,8 @@ from orderwright.domain.order.commands import (
     ReduceAssignment,
     ReleaseHold,
     RequestCancellation,
+    decide,
 )
-from orderwright.domain.order.decider import DECIDER, decide
 from orderwright.domain.order.events import (
     Assignment,
     AssignmentExtended,

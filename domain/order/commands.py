@@ -1,25 +1,94 @@
-"""Commands of the order aggregate.
+"""The commands of an order, each with its rule: placement, risk, holds, planning, cancellation and closing.
 
-Each command includes the data that it needs from other aggregates, such as which parcels have shipped.
+These rules never load the state of payments or parcels. Instead, each command includes the data that its rule needs,
+such as which parcels have shipped.
 """
 
+from collections import Counter
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
+from msgspec.structs import asdict
 
-from orderwright.domain.order.events import Assignment, Backorder, CancelReason, HoldReason, OrderPlaced
+from orderwright.domain.bundles import require_whole
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import events
+from orderwright.domain.order.cancellation import Selection, open_assignments, open_units, select_units
+from orderwright.domain.order.state import Hold, Order, assigned_units, evolve, has_backordered_units, outcome_of
 from orderwright.domain.personal import Note, Sealed
-from orderwright.domain.values import Units
+from orderwright.domain.values import Money, Units, by_line, common_units
+
+Events = Sequence[events.OrderEvent]
+
+_TOO_LATE = "everything was handed over to the carrier"
 
 
-class PlaceOrder(Struct, frozen=True, kw_only=True):
+class OrderCommand(Struct, frozen=True, kw_only=True):
+    """A request to change an order."""
+
+    def decide(self, order: Order) -> Events:
+        """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
+        raise NotImplementedError
+
+
+def decide(command: OrderCommand, order: Order) -> Events:
+    """Apply the command's rule. Every command except `PlaceOrder` needs an existing order."""
+    if order.placed is None and not isinstance(command, PlaceOrder):
+        raise CommandRefused("there is no such order")
+    return command.decide(order)
+
+
+DECIDER: Decider[OrderCommand, Order, events.OrderEvent] = Decider(Order(), decide, evolve)
+
+
+# --- from placement to closing ---
+
+
+class PlaceOrder(OrderCommand, frozen=True, kw_only=True):
     """Create an order. Repeating it with the same content has no effect."""
 
-    placed: OrderPlaced
+    placed: events.OrderPlaced
+
+    def decide(self, order: Order) -> Events:
+        if order.placed is None:
+            self._validate_amounts()
+            return [self.placed]
+        if order.placed.content_hash == self.placed.content_hash:
+            return []
+        raise CommandRefused("an order with this ID already exists with different content", field="order_id")
+
+    def _validate_amounts(self) -> None:
+        """Check what payments rely on: the lines can be split into parcels and add up to the total."""
+        placed = self.placed
+        lines = placed.lines
+        if not lines:
+            raise CommandRefused("an order needs at least one line", field="lines")
+        if len({line.number for line in lines}) < len(lines):
+            raise CommandRefused("two order lines have the same number; give each line a unique number", field="lines")
+        if any(line.quantity < 1 or line.amount < 0 for line in lines) or placed.shipping.amount < 0:
+            raise CommandRefused("quantities must be at least 1 and amounts must not be negative", field="lines")
+        fees = sum([fee.amount for fee in placed.fees])
+        amount = sum([line.amount for line in lines]) + placed.shipping.amount + fees
+        if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
+            raise CommandRefused(
+                "the line amounts, the shipping charge and the fees do not add up to the total", field="total"
+            )
+        if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
+            raise CommandRefused(
+                "order fees and amounts paid outside the payment gateway (such as by gift card) must not be negative",
+                field="total",
+            )
+        if placed.settled_elsewhere() > amount:
+            raise CommandRefused(
+                "amounts paid outside the payment gateway (such as by gift card) must not exceed the total",
+                field="settled",
+            )
 
 
-class RecordRisk(Struct, frozen=True, kw_only=True):
+class RecordRisk(OrderCommand, frozen=True, kw_only=True):
     """Record the risk assessment. "review" puts the order on hold and "reject" cancels it."""
 
     decision: Literal["approve", "review", "reject"]
@@ -27,66 +96,173 @@ class RecordRisk(Struct, frozen=True, kw_only=True):
     reasons: tuple[str, ...]
     at: datetime
 
+    def decide(self, order: Order) -> Events:
+        if order.risk is not None:
+            return []
+        assessed = events.RiskAssessed(decision=self.decision, score=self.score, reasons=self.reasons, at=self.at)
+        changed_with_parcels = order.changes and order.assignments
+        has_units_to_stop = order.to_plan() or changed_with_parcels
+        if self.decision == "approve" or order.is_ending() or not has_units_to_stop:
+            return [assessed]
+        note = ", ".join(self.reasons)
+        if self.decision == "review":
+            reason = events.HoldReason.HIGH_RISK_OF_FRAUD
+            if reason in order.holds:
+                return [assessed]
+            return [assessed, events.HoldPlaced(reason=reason, note=note, by="risk", at=self.at)]
+        return [
+            assessed,
+            events.CancellationRequested(reason=events.CancelReason.FRAUD, note=note, by="risk", at=self.at),
+        ]
 
-class PlaceHold(Struct, frozen=True, kw_only=True):
+
+class PlanFulfillment(OrderCommand, frozen=True, kw_only=True):
+    """Assign units to parcels and backorders. `missing` are out-of-stock units that the shipping policy cancels."""
+
+    assignments: tuple[events.Assignment, ...]
+    backorders: tuple[events.Backorder, ...]
+    at: datetime
+    missing: tuple[Units, ...] = ()
+
+    def decide(self, order: Order) -> Events:
+        only_keeps_positions = not (self.assignments or self.missing or has_backordered_units(self.backorders))
+        if order.holds and not only_keeps_positions:
+            holds = ", ".join(order.holds)
+            raise CommandRefused(
+                f"the order is on hold ({holds}); release the hold before allocating stock to the order"
+            )
+        if order.cancelling or order.closed:
+            raise CommandRefused("the order is being cancelled or closed, so no stock can be allocated to it")
+        existing_ids = {assignment.fulfillment_id for assignment in order.assignments}
+        planned_ids = {assignment.fulfillment_id for assignment in self.assignments}
+        same_shortage = not self.missing and self.backorders == order.backorders
+        if order.plans > 0 and same_shortage and planned_ids <= existing_ids:
+            return []
+        if planned_ids & existing_ids:
+            raise CommandRefused(
+                "the order already has a parcel with this fulfillment ID; give each new parcel a unique fulfillment ID",
+                field="assignments",
+            )
+        backordered = [backorder.units for backorder in self.backorders]
+        covered = by_line([*assigned_units(self.assignments), *backordered, *self.missing])
+        needed = {units.line: units.quantity for units in order.to_plan()}
+        if any(quantity > needed.get(line, 0) for line, quantity in covered.items()):
+            raise CommandRefused("cannot allocate more units than the order still needs", field="assignments")
+        planned = events.FulfillmentPlanned(assignments=self.assignments, backorders=self.backorders, at=self.at)
+        if not self.missing:
+            return [planned]
+        cancelled = events.LinesCancelled(
+            units=self.missing, stood_down=(), reason=events.CancelReason.INVENTORY, at=self.at
+        )
+        return [planned, cancelled]
+
+
+class ReduceAssignment(OrderCommand, frozen=True, kw_only=True):
+    """Remove units from a parcel, so that a worker allocates stock for them again. See `AssignmentReduced`."""
+
+    fulfillment_id: str
+    units: tuple[Units, ...]
+    at: datetime
+    excludes: Literal["", "warehouse", "skus"] = ""
+    waits_at: str = ""
+
+    def decide(self, order: Order) -> Events:
+        ships_complete = order.placed is not None and order.placed.policy is events.ShippingPolicy.COMPLETE
+        return [events.AssignmentReduced(**asdict(self), delays_parcels=ships_complete)]
+
+
+class ExtendAssignment(OrderCommand, frozen=True, kw_only=True):
+    """Add cancelled or unshipped units to a parcel. The caller removes them from other parcels."""
+
+    added: events.Assignment
+    was_cancelled: bool
+    handed_over: frozenset[str]
+    at: datetime
+
+    def decide(self, order: Order) -> Events:
+        """End the other plans for the units in the same sequence as a partial cancellation does."""
+        units = self.added.units
+        if self.was_cancelled:
+            cancelled = common_units(units, order.cancelled)
+            selection = Selection(units=cancelled, stood_down=(), backorders=order.backorders)
+        else:
+            selection = select_units(order, units, self.handed_over)
+        if selection.units != units:
+            raise CommandRefused("cannot add more units to the parcel than were ordered", field="units")
+        extended = events.AssignmentExtended(
+            added=self.added,
+            was_cancelled=self.was_cancelled,
+            stood_down=selection.stood_down,
+            reduced=selection.reduced,
+            backorders=selection.backorders,
+            at=self.at,
+        )
+        return [extended]
+
+
+class CloseOrder(OrderCommand, frozen=True, kw_only=True):
+    """Close the order, or correct its outcome. `undelivered` holds the IDs of lost or returned parcels."""
+
+    at: datetime
+    undelivered: frozenset[str] = frozenset()
+
+    def decide(self, order: Order) -> Events:
+        outcome = outcome_of(order, self.undelivered)
+        if order.closed == outcome:
+            return []
+        if order.closed:
+            return [events.OutcomeCorrected(outcome=outcome, at=self.at)]
+        if order.to_plan() or order.cancelling:
+            raise CommandRefused("the order still has units to fulfill or cancel, so it cannot be closed yet")
+        return [events.OrderClosed(outcome=outcome, at=self.at)]
+
+
+# --- holds, and the changes that release them ---
+
+
+class PlaceHold(OrderCommand, frozen=True, kw_only=True):
     """Put the order on hold. If the hold is not released by `until`, the order is cancelled.
 
     The command has no effect if a hold with this `name` (by default, the reason) is active.
     """
 
-    reason: HoldReason
+    reason: events.HoldReason
     note: Note
     by: str
     at: datetime
     until: datetime | None = None
     name: str = ""
 
+    def decide(self, order: Order) -> Events:
+        _require_open(order)
+        if order.is_ending():
+            raise CommandRefused("the order is being cancelled, so it cannot be put on hold")
+        name = self.name or self.reason
+        if name in order.holds:
+            return []
+        if self.until is not None and self.until <= self.at:
+            raise CommandRefused("the hold's expiry time must not be in the past", field="until")
+        return [events.HoldPlaced(**asdict(self))]
 
-class ReleaseHold(Struct, frozen=True, kw_only=True):
+
+class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
     """Release the hold with this `name` (by default, the reason). Without either, release all unnamed holds."""
 
-    reason: HoldReason | None
+    reason: events.HoldReason | None
     note: Note
     by: str
     at: datetime
     name: str = ""
 
-
-class PlanFulfillment(Struct, frozen=True, kw_only=True):
-    """Assign units to parcels and backorders. `missing` are out-of-stock units that the shipping policy cancels."""
-
-    assignments: tuple[Assignment, ...]
-    backorders: tuple[Backorder, ...]
-    at: datetime
-    missing: tuple[Units, ...] = ()
+    def decide(self, order: Order) -> Events:
+        if name := self.name or self.reason:
+            holds = [hold for hold in order.holds.values() if hold.name == name]
+        else:
+            holds = [hold for hold in order.holds.values() if not hold.is_named]
+        return [_release(hold, self.note, self.by, self.at) for hold in holds]
 
 
-class RequestCancellation(Struct, frozen=True, kw_only=True):
-    """Request the cancellation of `units`, or of the whole order if `units` is empty.
-
-    `handed_over` holds the IDs of the parcels that can no longer be cancelled.
-    """
-
-    reason: CancelReason
-    note: Note
-    by: str
-    at: datetime
-    handed_over: frozenset[str] = frozenset()
-    units: tuple[Units, ...] = ()
-
-
-class CancelOpenLines(Struct, frozen=True, kw_only=True):
-    """Cancel the requested units that have not been handed over.
-
-    The caller removes them from their parcels in the same transaction. If everything has shipped since the request, the
-    result is `CancellationRefused`.
-    """
-
-    handed_over: frozenset[str]
-    at: datetime
-
-
-class ChangePaymentToken(Struct, frozen=True, kw_only=True):
+class ChangePaymentToken(OrderCommand, frozen=True, kw_only=True):
     """Replace the payment method and release any `AWAITING_PAYMENT` hold. A closed order must be `unpaid`."""
 
     token: str
@@ -94,8 +270,17 @@ class ChangePaymentToken(Struct, frozen=True, kw_only=True):
     at: datetime
     unpaid: bool = False
 
+    def decide(self, order: Order) -> Events:
+        if not self.unpaid:
+            _require_open(order)
+        current_token = order.payment_tokens()[-1]
+        if self.token == current_token:
+            return []
+        changed = events.PaymentTokenChanged(token=self.token, by=self.by, at=self.at)
+        return [changed, *_release_unnamed(order, events.HoldReason.AWAITING_PAYMENT, self.by, self.at)]
 
-class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
+
+class ChangeShippingAddress(OrderCommand, frozen=True, kw_only=True):
     """Change the shipping address. `person` is the order's complete personal data, with the new address."""
 
     person: Sealed
@@ -105,44 +290,117 @@ class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
     note: Note = ""
     handed_over: frozenset[str] = frozenset()
 
+    def decide(self, order: Order) -> Events:
+        if order.closed or not open_units(order, self.handed_over):
+            raise CommandRefused(_TOO_LATE)
+        changed = events.ShippingAddressChanged(
+            person=self.person, country=self.country, by=self.by, at=self.at, note=self.note
+        )
+        return [changed, *_release_unnamed(order, events.HoldReason.INCORRECT_ADDRESS, self.by, self.at)]
 
-class ReduceAssignment(Struct, frozen=True, kw_only=True):
-    """Remove units from a parcel, so that a worker allocates stock for them again. See `AssignmentReduced`."""
 
-    fulfillment_id: str
-    units: tuple[Units, ...]
+def _require_open(order: Order) -> None:
+    if order.closed:
+        raise CommandRefused(f"the order is closed ({order.closed}), so this change is no longer possible")
+
+
+def _release_unnamed(order: Order, reason: events.HoldReason, by: str, at: datetime) -> list[events.HoldReleased]:
+    """Release every unnamed hold with this reason."""
+    holds = [hold for hold in order.holds.values() if hold.reason is reason and not hold.is_named]
+    return [_release(hold, "", by, at) for hold in holds]
+
+
+def _release(hold: Hold, note: Note, by: str, at: datetime) -> events.HoldReleased:
+    stored_name = "" if hold.name == hold.reason else hold.name
+    return events.HoldReleased(reason=hold.reason, note=note, by=by, at=at, name=stored_name)
+
+
+# --- cancellation ---
+
+
+class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
+    """Request the cancellation of `units`, or of the whole order if `units` is empty.
+
+    `handed_over` holds the IDs of the parcels that can no longer be cancelled.
+    """
+
+    reason: events.CancelReason
+    note: Note
+    by: str
     at: datetime
-    excludes: Literal["", "warehouse", "skus"] = ""
-    waits_at: str = ""
+    handed_over: frozenset[str] = frozenset()
+    units: tuple[Units, ...] = ()
+
+    def decide(self, order: Order) -> Events:
+        if self.units:
+            return self._request_for_lines(order)
+        is_being_cancelled = order.cancelling and order.is_ending()
+        is_cancelled = not order.assignments and not order.to_plan()
+        if is_being_cancelled or is_cancelled:
+            return []
+        if open_units(order, self.handed_over):
+            return [events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at)]
+        if order.cancellations:
+            return []
+        if order.closed:
+            raise CommandRefused(_TOO_LATE)
+        return [_too_late_event(self.reason, self.by, self.at)]
+
+    def _request_for_lines(self, order: Order) -> Events:
+        """Request a partial cancellation, merged with any that is already pending."""
+        assert order.placed is not None  # noqa: S101 - only placed orders get commands
+        remaining = open_units(order, self.handed_over)
+        cancellable = by_line(remaining)
+        requested = by_line((*order.cancelling_units, *self.units))
+        for line, quantity in sorted(requested.items()):
+            if quantity > cancellable[line]:
+                raise CommandRefused(_quantity_error(order.placed, line, cancellable[line]), field="line")
+        if order.cancelling and order.is_ending():
+            return []
+        require_whole(order.placed.bundles, self.units)
+        if requested == cancellable:
+            requested = Counter()  # all open units: cancel the whole order, which also clears its holds
+        skus = {units.line: units.sku for units in remaining}
+        units = tuple(Units(line=line, sku=skus[line], quantity=requested[line]) for line in sorted(requested))
+        return [events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at, units=units)]
 
 
-class ExtendAssignment(Struct, frozen=True, kw_only=True):
-    """Add cancelled or unshipped units to a parcel. The caller removes them from other parcels."""
+class CancelOpenLines(OrderCommand, frozen=True, kw_only=True):
+    """Cancel the requested units that have not been handed over.
 
-    added: Assignment
-    was_cancelled: bool
+    The caller removes them from their parcels in the same transaction. If everything has shipped since the request, the
+    result is `CancellationRefused`.
+    """
+
     handed_over: frozenset[str]
     at: datetime
 
+    def decide(self, order: Order) -> Events:
+        """Complete the requested cancellation. The order must have no pending external calls."""
+        if order.cancelling is None:
+            return []
+        if order.cancelling_units:
+            selection = select_units(order, order.cancelling_units, self.handed_over)
+        else:
+            parcels = tuple([assignment.fulfillment_id for assignment in open_assignments(order, self.handed_over)])
+            selection = Selection(units=open_units(order, self.handed_over), stood_down=parcels)
+        if not selection.units:
+            return [_too_late_event(order.cancelling, "carrier", self.at)]
+        return [events.LinesCancelled(**asdict(selection), reason=order.cancelling, at=self.at)]
 
-class CloseOrder(Struct, frozen=True, kw_only=True):
-    """Close the order, or correct its outcome. `undelivered` holds the IDs of lost or returned parcels."""
 
-    at: datetime
-    undelivered: frozenset[str] = frozenset()
+def _quantity_error(placed: events.OrderPlaced, line: int, cancellable: int) -> str:
+    """Say how many units of the line can be cancelled. For a component, say it of its bundle."""
+    lines = placed.lines_by_number()
+    if line not in lines:
+        return f"there is no line {line}; the order has lines {min(lines)} to {max(lines)}"
+    for bundle in placed.bundles:
+        if line in bundle.numbers():
+            cancellable //= bundle.components[line - bundle.first].quantity
+            line = bundle.line.number
+            break
+    return f"line {line} has {cancellable} cancellable unit(s); any others are already cancelled or shipped"
 
 
-OrderCommand = (
-    PlaceOrder
-    | RecordRisk
-    | PlaceHold
-    | ReleaseHold
-    | PlanFulfillment
-    | RequestCancellation
-    | CancelOpenLines
-    | ChangePaymentToken
-    | ChangeShippingAddress
-    | ReduceAssignment
-    | ExtendAssignment
-    | CloseOrder
-)
+def _too_late_event(reason: events.CancelReason, by: str, at: datetime) -> events.CancellationRefused:
+    return events.CancellationRefused(reason=reason, why=_TOO_LATE, offered="return", by=by, at=at)

@@ -69,40 +69,50 @@ def changed_lines(
     """
     placed = order.placed
     assert placed is not None  # noqa: S101 - only placed orders get commands
-    lines, edit = placed.lines_by_number(), len(order.edits) + 1
+    lines = placed.lines_by_number()
+    edit = len(order.edits) + 1
     for number in {*remove, *(swap.line for swap in swaps)}:
         _require_own_line(lines, number)
     cancelled = by_line(as_ordered(placed.bundles, order.cancelled))
     unshipped = by_line(as_ordered(placed.bundles, open_units(order, handed_over)))
-    removed, added = Counter(remove), list[OrderLine]()
+    removed = Counter(remove)
+    added: list[OrderLine] = []
     for number, swap in enumerate(swaps, max(lines) + 1):
         line = lines[swap.line]
         kept = line.quantity - cancelled[line.number] - removed[line.number]
-        quantity = swap.quantity or max(unshipped[line.number] - removed[line.number], 0) or max(kept, 1)
-        swapped = _swapped(line, swap, kept, quantity, number=number, edit=edit)
-        added.append(swapped if swap.sku == line.sku else _as_other_product(swapped, swap, placed, stocked))
+        still_unshipped = unshipped[line.number] - removed[line.number]
+        default_quantity = still_unshipped if still_unshipped > 0 else max(kept, 1)
+        quantity = swap.quantity or default_quantity
+        swapped = replace(_swapped(line, swap, kept, quantity), number=number, edit=edit)
+        if swap.sku != line.sku:
+            swapped = _as_other_product(swapped, swap, placed, stocked)
+        added.append(swapped)
         removed[line.number] += quantity
     first = max(lines) + len(added) + 1
     added += [OrderLine(number=number, edit=edit, **asdict(line)) for number, line in enumerate(add, first)]
-    if all(line.digital for line in lines.values()) and not all(line.digital for line in added):
+    is_digital_order = all(line.digital for line in lines.values())
+    if is_digital_order and any(not line.digital for line in added):
         raise CommandRefused(
             "the order has only digital goods, so nothing can be added for shipping", field="add" if add else "swap"
         )
     for number, quantity in removed.items():
-        if quantity > (kept := lines[number].quantity - cancelled[number]):
+        kept = lines[number].quantity - cancelled[number]
+        if quantity > kept:
             raise CommandRefused(f"line {number} has {kept} unit(s) that are not cancelled or replaced")
-    units = component_units(placed.bundles, removed.items())
-    return tuple(replace(item, sku=lines[item.line].sku) for item in units), tuple(added)
+    components = component_units(placed.bundles, removed.items())
+    units = tuple(replace(item, sku=lines[item.line].sku) for item in components)
+    return units, tuple(added)
 
 
 def _require_own_line(lines: Mapping[int, OrderLine], number: int) -> None:
     if number not in lines:
         raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
-    if (bundle := lines[number].bundle) in lines:
+    bundle = lines[number].bundle
+    if bundle in lines:
         raise CommandRefused(f"line {number} is a component of a bundle; edit the bundle's line {bundle} instead")
 
 
-def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: int) -> OrderLine:
+def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine:
     """Return the line that replaces the last `quantity` of the `kept` units. Their values move to it exactly."""
     if swap.sku == line.sku and swap.amount is None:
         raise CommandRefused(f"line {line.number} already has this SKU", field="swap")
@@ -116,10 +126,15 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int, **numbers: i
         name=swap.name or line.name,
         quantity=quantity,
         replaces=line.replaces or line.number,
-        **{name: part(getattr(line, name)) for name in ("amount", "tax", "discount", "share", "weight_g")},
-        **numbers,
+        amount=part(line.amount),
+        tax=part(line.tax),
+        discount=part(line.discount),
+        share=part(line.share),
+        weight_g=part(line.weight_g),
     )
-    return swapped if swap.amount is None else replace(swapped, amount=swap.amount, tax=swap.tax, discount=0, share=0)
+    if swap.amount is None:
+        return swapped
+    return replace(swapped, amount=swap.amount, tax=swap.tax, discount=0, share=0)
 
 
 def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked: Container[str]) -> OrderLine:
@@ -138,16 +153,18 @@ def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) 
 
 
 def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: datetime) -> OrderEdited:
-    """Return the event for a possible edit, which removes units as a cancellation does. `edit_goods` then keeps some."""
+    """Return the event for a possible edit, which removes units as a cancellation does. The caller may keep some."""
     placed = order.placed
     assert placed is not None  # noqa: S101 - it has an edit
-    open_assignments = [item for item in order.assignments if item.fulfillment_id not in handed_over]
-    selection = select_units(edit.units, order.to_plan(), order.backorders, open_assignments)
-    cancelled, removed = by_line(order.cancelled), by_line(edit.units)
+    selection = select_units(order, edit.units, handed_over)
+    cancelled = by_line(order.cancelled)
+    removed = by_line(edit.units)
     total = placed.total.amount + sum(line.amount for line in edit.lines)
     for line in placed.lines:
         kept = line.quantity - cancelled[line.number]
-        total -= line.amount * kept // line.quantity - line.amount * (kept - removed[line.number]) // line.quantity
+        price_before = line.amount * kept // line.quantity
+        price_after = line.amount * (kept - removed[line.number]) // line.quantity
+        total -= price_before - price_after
     return OrderEdited(
         **asdict(selection),
         number=edit.number,

@@ -178,7 +178,8 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         values = {}
         for line in self.lines:
             submitted = line.amount - line.share
-            order_discount = self.discount * submitted // subtotal if subtotal and (line.share or not line.edit) else 0
+            has_order_discount = subtotal and (line.share or not line.edit)
+            order_discount = self.discount * submitted // subtotal if has_order_discount else 0
             net = max(submitted - line.tax, 0)
             values[line.number] = net - order_discount if net > order_discount else net + line.discount
         return values
@@ -268,12 +269,11 @@ class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
         parcels = [
             f"{format_units(assignment.units)} {format_origin(assignment.warehouse)}" for assignment in self.assignments
         ]
-        backordered = [
-            f"{format_units([b.units])} backordered at {b.warehouse}" for b in self.backorders if b.units.quantity
-        ]
-        return "; ".join(parcels + backordered) or (
-            "backorder paused, position kept" if self.backorders else "nothing to ship"
-        )
+        waiting = [backorder for backorder in self.backorders if backorder.units.quantity]
+        backordered = [f"{format_units([item.units])} backordered at {item.warehouse}" for item in waiting]
+        if parcels or backordered:
+            return "; ".join(parcels + backordered)
+        return "backorder paused, position kept" if self.backorders else "nothing to ship"
 
 
 class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -411,8 +411,8 @@ class EditRefused(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
 def _format_edit(units: tuple[Units, ...], lines: tuple[OrderLine, ...]) -> str:
     added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
-    parts = [f"{format_units(units)} removed" if units else "", f"{format_units(added)} added" if added else ""]
-    return ", ".join(filter(None, parts))
+    groups = {"removed": units, "added": added}
+    return ", ".join(f"{format_units(group)} {verb}" for verb, group in groups.items() if group)
 
 
 class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):

@@ -53,7 +53,8 @@ def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list
             raise CommandRefused(f"the hold {name} has the reason {known[-1].reason}, not {reason}", field="reason")
         return [order.holds[name]] if name in order.holds else []
     matching = [hold for hold in order.holds.values() if reason in (None, hold.reason)]
-    if matching and all(hold.is_named for hold in order.all_holds if reason in (None, hold.reason)):
+    ever_had_unnamed = any(not hold.is_named for hold in order.all_holds if reason in (None, hold.reason))
+    if matching and not ever_had_unnamed:
         names = ", ".join(hold.name for hold in matching)
         raise CommandRefused(f"a named hold is released only by its name; specify one of {names}", field="name")
     unnamed = [hold for hold in matching if not hold.is_named]

@@ -4,49 +4,24 @@ Each ordered unit of a product is always in exactly one state: cancelled, assign
 for stock allocation.
 """
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from itertools import product
 from typing import Literal, assert_never
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from orderwright.domain.order.events import (
-    Assignment,
-    AssignmentExtended,
-    AssignmentReduced,
-    Backorder,
-    CancellationRefused,
-    CancellationRequested,
-    CancelReason,
-    EditRefused,
-    EditRequested,
-    FulfillmentPlanned,
-    HoldPlaced,
-    HoldReason,
-    HoldReleased,
-    LinesCancelled,
-    OrderClosed,
-    OrderEdited,
-    OrderEvent,
-    OrderPlaced,
-    Outcome,
-    OutcomeCorrected,
-    PaymentTokenChanged,
-    RiskAssessed,
-    ShippingAddressChanged,
-    ShippingPolicy,
-)
+from orderwright.domain.order import events
 from orderwright.domain.personal import Note, Sealed
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 
 class Hold(Struct, frozen=True, kw_only=True):
     """A hold. `name` is unique among the active holds. `ordinal` is a sequence number that identifies its timer."""
 
     name: str
-    reason: HoldReason
+    reason: events.HoldReason
     ordinal: int
     note: Note
     rule_reason: str
@@ -63,65 +38,61 @@ class Hold(Struct, frozen=True, kw_only=True):
 class Edit(Struct, frozen=True, kw_only=True):
     """A requested edit and its outcome. `increase` is what it added to the total, in minor units."""
 
-    request: EditRequested
+    request: events.EditRequested
     status: Literal["pending", "applied", "refused"] = "pending"
-    refusal: EditRefused | None = None
+    refusal: events.EditRefused | None = None
     increase: int = 0
     applied_at: datetime | None = None
 
 
 class Order(Struct, frozen=True, kw_only=True):
-    """The current state of an order.
+    """The current state of an order. The class is exported, so its fields keep their names."""
 
-    - `placed`: the order as placed, but with its current address, lines and total. `original` precedes all edits.
-    - `address`: the number of address changes. `former_people` holds the personal data before each change.
-    - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
-    - `holds`: the active holds by name (see `holds.py`). `all_holds` also includes those that have ended.
-    - `planned_at`: None if stock allocation is due immediately, as for a new order or after a hold is released.
-    - `first_planned_at`: the time of the first allocation, which is the order's age in the backorder queues.
-    - `short_since`: since when the order has continuously had backordered units.
-    - `cancelling_units`: the units of a pending partial cancellation.
-    - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
-    - `delays_parcels`: a `ship-complete` order has lost units, so its parcels wait while any unit is unallocated.
-    - `excluded`: the (warehouse, SKU) pairs that allocation avoids. An empty SKU stands for all.
-    - `editing`: the pending edit. `edited_out` is the part of `cancelled` that edits removed.
-    - `awaits_added_units`: an edit added units, and the parcels wait for the allocation that may put them in.
-    """
-
-    placed: OrderPlaced | None = None
-    address: int = 0
-    former_people: tuple[Sealed, ...] = ()
-    payment_token: str = ""
-    former_tokens: tuple[str, ...] = ()
+    placed: events.OrderPlaced | None = None  # the order as placed, but with its current address, lines and total
     risk: Literal["approve", "review", "reject"] | None = None
-    holds: Mapping[str, Hold] = field(default_factory=dict)
-    all_holds: tuple[Hold, ...] = ()
+    closed: events.Outcome | None = None
+
+    # Changes of the address and the payment method
+    address: int = 0  # the number of address changes
+    former_people: tuple[Sealed, ...] = ()  # the personal data before each change
+    payment_token: str = ""  # empty until the original token is replaced
+    former_tokens: tuple[str, ...] = ()
+
+    # Holds
+    holds: Mapping[str, Hold] = field(default_factory=dict)  # the active ones by name; see `holds.py`
+    all_holds: tuple[Hold, ...] = ()  # also those that have ended
+
+    # Stock allocation
     plans: int = 0
-    planned_at: datetime | None = None
-    first_planned_at: datetime | None = None
-    short_since: datetime | None = None
-    assignments: tuple[Assignment, ...] = ()
-    backorders: tuple[Backorder, ...] = ()
-    cancelling: CancelReason | None = None
-    cancelling_units: tuple[Units, ...] = ()
-    cancel_reasons: tuple[CancelReason, ...] = ()
+    planned_at: datetime | None = None  # None if an allocation is due now, as for a new order or after a hold
+    first_planned_at: datetime | None = None  # determines the order's age in the backorder queues
+    short_since: datetime | None = None  # since when the order has continuously had backordered units
+    assignments: tuple[events.Assignment, ...] = ()
+    backorders: tuple[events.Backorder, ...] = ()
+    open_units: tuple[Units, ...] = ()  # the cached result of `to_plan`
+    unplanned_units: tuple[Units, ...] = ()  # the cached result of `unplanned`
+    delays_parcels: bool = False  # a `ship-complete` order lost units, so its parcels wait while any is unallocated
+    excluded: tuple[tuple[str, str], ...] = ()  # the (warehouse, SKU) pairs to avoid; an empty SKU stands for all
+
+    # The pending cancellation, and the completed ones
+    cancelling: events.CancelReason | None = None
+    cancelling_units: tuple[Units, ...] = ()  # empty unless it is partial
+    cancel_reasons: tuple[events.CancelReason, ...] = ()
     cancelled: tuple[Units, ...] = ()
-    cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)
-    closed: Outcome | None = None
-    open_units: tuple[Units, ...] = ()
-    unplanned_units: tuple[Units, ...] = ()
-    delays_parcels: bool = False
-    excluded: tuple[tuple[str, str], ...] = ()
-    original: OrderPlaced | None = None
+    cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)  # each partial one, by number
+
+    # Edits
+    original: events.OrderPlaced | None = None  # `placed` before the first edit
     edits: tuple[Edit, ...] = ()
-    editing: EditRequested | None = None
-    edited_out: tuple[Units, ...] = ()
-    awaits_added_units: bool = False
+    editing: events.EditRequested | None = None  # the pending edit
+    edited_out: tuple[Units, ...] = ()  # the part of `cancelled` that edits removed
+    awaits_added_units: bool = False  # the parcels wait for the allocation that may put an edit's units in them
 
     @property
     def changes(self) -> int:
         """The number of address changes and applied edits. Each needs a new risk assessment."""
-        return self.address + (sum(edit.status == "applied" for edit in self.edits) if self.edits else 0)
+        applied_edits = sum(edit.status == "applied" for edit in self.edits) if self.edits else 0
+        return self.address + applied_edits
 
     @property
     def holds_placed(self) -> int:
@@ -134,13 +105,15 @@ class Order(Struct, frozen=True, kw_only=True):
         return len(self.cancel_reasons)
 
     @property
-    def cancel_reason(self) -> CancelReason | None:
+    def cancel_reason(self) -> events.CancelReason | None:
         """The reason for the latest cancellation, if any."""
         return self.cancel_reasons[-1] if self.cancel_reasons else None
 
     def payment_tokens(self) -> tuple[str, ...]:
         """Return every payment token that the order has had, ending with the current one."""
-        return (*self.former_tokens, self.payment_token or self.placed.payment_token) if self.placed else ()
+        if self.placed is None:
+            return ()
+        return (*self.former_tokens, self.payment_token or self.placed.payment_token)
 
     def is_ending(self) -> bool:
         """Return whether the order is closed or all of its unshipped units are being cancelled."""
@@ -163,9 +136,72 @@ class Order(Struct, frozen=True, kw_only=True):
         return self.open_units
 
 
-def has_backordered_units(backorders: Sequence[Backorder]) -> bool:
+def has_backordered_units(backorders: Sequence[events.Backorder]) -> bool:
     """Return whether any backorder needs stock, as opposed to only keeping a queue position."""
     return any(backorder.units.quantity for backorder in backorders)
+
+
+def assigned_units(assignments: Sequence[events.Assignment]) -> list[Units]:
+    """Return the units of all the assignments."""
+    return [units for assignment in assignments for units in assignment.units]
+
+
+def outcome_of(order: Order, undelivered: frozenset[str]) -> events.Outcome:
+    """Return the outcome of an order that has nothing left to ship, given its lost and returned parcels."""
+    if not order.assignments:
+        return "cancelled"
+    if all(assignment.fulfillment_id in undelivered for assignment in order.assignments):
+        return "undelivered"
+    has_cancelled_units = order.cancelled and subtract_units(order.cancelled, order.edited_out)
+    return "partially_delivered" if has_cancelled_units or undelivered else "delivered"
+
+
+def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one case per event
+    """Return the state after applying `event`."""
+    match event:
+        case events.OrderPlaced():
+            return _recount(replace(order, placed=event))
+        case events.RiskAssessed():
+            return replace(order, risk=event.decision)
+        case events.HoldPlaced():
+            return _apply_hold(order, event)
+        case events.HoldReleased():
+            released = event.name or event.reason
+            holds = {name: hold for name, hold in order.holds.items() if name != released}
+            excluded = () if event.reason is events.HoldReason.NO_WAREHOUSE else order.excluded
+            return replace(order, holds=holds, planned_at=None, excluded=excluded)
+        case events.FulfillmentPlanned():
+            return _recount(_apply_plan(order, event))
+        case events.CancellationRequested():
+            cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
+            return cancelling if event.units else replace(cancelling, holds={})
+        case events.CancellationRefused():
+            return replace(order, cancelling=None, cancelling_units=())
+        case events.LinesCancelled():
+            return _recount(_apply_cancellation(order, event))
+        case events.EditRequested():
+            return replace(order, edits=(*order.edits, Edit(request=event)), editing=event)
+        case events.OrderEdited():
+            return _recount(_apply_edit(order, event))
+        case events.EditRefused():
+            return _end_edit(order, status="refused", refusal=event)
+        case events.PaymentTokenChanged(token=token):
+            return replace(order, payment_token=token, former_tokens=order.payment_tokens())
+        case events.ShippingAddressChanged():
+            return _apply_address_change(order, event)
+        case events.AssignmentReduced():
+            kept = _reduce_assignments(order.assignments, event)
+            if event.excludes:
+                order = _exclude(order, event)
+            if event.waits_at or not event.excludes:
+                order = _keep_places(order, event)
+            return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
+        case events.AssignmentExtended():
+            return _recount(_apply_extension(order, event))
+        case events.OrderClosed() | events.OutcomeCorrected():
+            return replace(order, closed=event.outcome)
+        case _:
+            assert_never(event)
 
 
 def _recount(order: Order) -> Order:
@@ -176,15 +212,14 @@ def _recount(order: Order) -> Order:
     return replace(order, open_units=remaining, unplanned_units=unplanned, awaits_added_units=awaits)
 
 
-def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Units, ...]:
+def _remaining_units(order: Order, backorders: Sequence[events.Backorder]) -> tuple[Units, ...]:
+    """Return the ordered units that are not assigned, cancelled or in `backorders`."""
     if order.placed is None:
         return ()
     excluded = [*assigned_units(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
     if not excluded:
         return tuple([Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in order.placed.lines])
-    excluded_by_line: Counter[int] = Counter()
-    for units in excluded:
-        excluded_by_line[units.line] += units.quantity
+    excluded_by_line = by_line(excluded)
     return tuple(
         Units(line=line.number, sku=line.sku, quantity=line.quantity - excluded_by_line[line.number])
         for line in order.placed.lines
@@ -192,64 +227,22 @@ def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Uni
     )
 
 
-def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one case per event
-    """Return the state after applying `event`."""
-    match event:
-        case OrderPlaced():
-            return _recount(replace(order, placed=event))
-        case RiskAssessed():
-            return replace(order, risk=event.decision)
-        case HoldPlaced():
-            return _apply_hold(order, event)
-        case HoldReleased():
-            holds = {name: hold for name, hold in order.holds.items() if name != (event.name or event.reason)}
-            excluded = () if event.reason is HoldReason.NO_WAREHOUSE else order.excluded
-            return replace(order, holds=holds, planned_at=None, excluded=excluded)
-        case FulfillmentPlanned():
-            planned = replace(
-                order,
-                plans=order.plans + 1,
-                planned_at=event.at,
-                first_planned_at=order.first_planned_at or event.at,
-                short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
-                assignments=order.assignments + event.assignments,
-                backorders=event.backorders,
-                awaits_added_units=order.awaits_added_units and not has_backordered_units(event.backorders),
-            )
-            return _recount(planned)
-        case CancellationRequested():
-            cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
-            return cancelling if event.units else replace(cancelling, holds={})
-        case CancellationRefused():
-            return replace(order, cancelling=None, cancelling_units=())
-        case LinesCancelled():
-            return _recount(_apply_cancellation(order, event))
-        case EditRequested():
-            return replace(order, edits=(*order.edits, Edit(request=event)), editing=event)
-        case OrderEdited():
-            return _recount(_apply_edit(order, event))
-        case EditRefused():
-            return _end_edit(order, status="refused", refusal=event)
-        case PaymentTokenChanged(token=token):
-            return replace(order, payment_token=token, former_tokens=order.payment_tokens())
-        case ShippingAddressChanged():
-            return _apply_address_change(order, event)
-        case AssignmentReduced():
-            kept = _reduce_assignments(order.assignments, event)
-            if event.excludes:
-                order = _exclude(order, event)
-            if event.waits_at or not event.excludes:
-                order = _keep_places(order, event)
-            return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
-        case AssignmentExtended():
-            return _recount(_apply_extension(order, event))
-        case OrderClosed() | OutcomeCorrected():
-            return replace(order, closed=event.outcome)
-        case _:
-            assert_never(event)
+def _apply_plan(order: Order, event: events.FulfillmentPlanned) -> Order:
+    is_short = has_backordered_units(event.backorders)
+    short_since = order.short_since or event.at
+    return replace(
+        order,
+        plans=order.plans + 1,
+        planned_at=event.at,
+        first_planned_at=order.first_planned_at or event.at,
+        short_since=short_since if is_short else None,
+        assignments=order.assignments + event.assignments,
+        backorders=event.backorders,
+        awaits_added_units=order.awaits_added_units and not is_short,
+    )
 
 
-def _apply_hold(order: Order, event: HoldPlaced) -> Order:
+def _apply_hold(order: Order, event: events.HoldPlaced) -> Order:
     hold = Hold(
         name=event.name or event.reason.value,
         reason=event.reason,
@@ -263,9 +256,10 @@ def _apply_hold(order: Order, event: HoldPlaced) -> Order:
     return replace(order, holds={**order.holds, hold.name: hold}, all_holds=(*order.all_holds, hold))
 
 
-def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
-    number = order.cancellations + 1
-    lines = {**order.cancelled_lines, number: event.units} if order.cancelling_units else order.cancelled_lines
+def _apply_cancellation(order: Order, event: events.LinesCancelled) -> Order:
+    lines = order.cancelled_lines
+    if order.cancelling_units:
+        lines = {**lines, order.cancellations + 1: event.units}
     return replace(
         _end_plans(order, event),
         cancelling=None,
@@ -276,14 +270,17 @@ def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
     )
 
 
-def _apply_edit(order: Order, event: OrderEdited) -> Order:
-    if (placed := order.placed) is None:
+def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
+    placed = order.placed
+    if placed is None:
         return order
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
-    has_parcels = bool(event.lines and order.plans)
+    adds_after_allocation = bool(event.lines and order.plans)
     increase = event.total.amount - placed.total.amount
+    order = _end_plans(order, event)
+    order = _end_edit(order, status="applied", increase=increase, applied_at=event.at)
     return replace(
-        _end_edit(_end_plans(order, event), status="applied", increase=increase, applied_at=event.at),
+        order,
         placed=replace(
             placed,
             lines=placed.lines + event.lines,
@@ -296,18 +293,23 @@ def _apply_edit(order: Order, event: OrderEdited) -> Order:
         edited_out=add_units(order.edited_out, event.units),
         risk=None,
         planned_at=None if event.lines else order.planned_at,
-        awaits_added_units=order.awaits_added_units or has_parcels,
-        delays_parcels=order.delays_parcels or (has_parcels and placed.policy is ShippingPolicy.COMPLETE),
+        awaits_added_units=order.awaits_added_units or adds_after_allocation,
+        delays_parcels=order.delays_parcels
+        or (adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE),
     )
 
 
 def _end_edit(order: Order, **outcome: object) -> Order:
-    edits = (*order.edits[:-1], *(replace(edit, **outcome) for edit in order.edits[-1:]))
-    return replace(order, edits=edits, editing=None)
+    """Record the outcome of the latest edit."""
+    edits = list(order.edits)
+    if edits:
+        edits[-1] = replace(edits[-1], **outcome)
+    return replace(order, edits=tuple(edits), editing=None)
 
 
-def _apply_extension(order: Order, event: AssignmentExtended) -> Order:
-    order, added = _end_plans(order, event), event.added
+def _apply_extension(order: Order, event: events.AssignmentExtended) -> Order:
+    order = _end_plans(order, event)
+    added = event.added
     assignments = {assignment.fulfillment_id: assignment for assignment in order.assignments}
     before = assignments[added.fulfillment_id].units if added.fulfillment_id in assignments else ()
     assignments[added.fulfillment_id] = replace(added, units=add_units(before, added.units))
@@ -315,48 +317,53 @@ def _apply_extension(order: Order, event: AssignmentExtended) -> Order:
     return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled)
 
 
-def _end_plans(order: Order, event: LinesCancelled | AssignmentExtended | OrderEdited) -> Order:
+def _end_plans(order: Order, event: events.LinesCancelled | events.AssignmentExtended | events.OrderEdited) -> Order:
+    """Drop or reduce the parcels and backorders from which the event takes units."""
     reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
-    kept = [a for a in order.assignments if a.fulfillment_id not in event.stood_down]
+    kept = [item for item in order.assignments if item.fulfillment_id not in event.stood_down]
     return replace(
         order,
-        assignments=tuple([reduced.get(a.fulfillment_id, a) for a in kept]),
+        assignments=tuple([reduced.get(item.fulfillment_id, item) for item in kept]),
         backorders=event.backorders,
         short_since=order.short_since if has_backordered_units(event.backorders) else None,
     )
 
 
-def _keep_places(order: Order, event: AssignmentReduced) -> Order:
+def _keep_places(order: Order, event: events.AssignmentReduced) -> Order:
     """Give the lines that lost units a queue position. An order waits for a SKU at only one warehouse."""
     origin = next((item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id), "")
     homes = {item.units.sku: item.warehouse for item in order.backorders}
     queued = {item.units.line for item in order.backorders}
     places = [
-        Backorder(warehouse=homes.get(units.sku, event.waits_at or origin), units=replace(units, quantity=0))
+        events.Backorder(warehouse=homes.get(units.sku, event.waits_at or origin), units=replace(units, quantity=0))
         for units in event.units
         if units.line not in queued
     ]
     return replace(order, backorders=(*order.backorders, *places))
 
 
-def _exclude(order: Order, event: AssignmentReduced) -> Order:
+def _exclude(order: Order, event: events.AssignmentReduced) -> Order:
+    """Make later allocations avoid the parcel's warehouse, or only these SKUs there."""
     warehouses = [item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id]
     skus = [units.sku for units in event.units] if event.excludes == "skus" else [""]
-    return replace(order, excluded=(*order.excluded, *((warehouse, sku) for warehouse in warehouses for sku in skus)))
+    return replace(order, excluded=(*order.excluded, *product(warehouses, skus)))
 
 
-def _reduce_assignments(assignments: Sequence[Assignment], event: AssignmentReduced) -> tuple[Assignment, ...]:
+def _reduce_assignments(
+    assignments: Sequence[events.Assignment], event: events.AssignmentReduced
+) -> tuple[events.Assignment, ...]:
     """Remove the event's units from their assignment, and drop the assignment if it becomes empty."""
-    reduced = [
-        replace(item, units=subtract_units(item.units, event.units))
-        if item.fulfillment_id == event.fulfillment_id
-        else item
-        for item in assignments
-    ]
-    return tuple([item for item in reduced if item.units])
+    kept = []
+    for assignment in assignments:
+        units = assignment.units
+        if assignment.fulfillment_id == event.fulfillment_id:
+            units = subtract_units(units, event.units)
+        if units:
+            kept.append(replace(assignment, units=units))
+    return tuple(kept)
 
 
-def _apply_address_change(order: Order, event: ShippingAddressChanged) -> Order:
+def _apply_address_change(order: Order, event: events.ShippingAddressChanged) -> Order:
     if order.placed is None:
         return order
     return replace(
@@ -366,8 +373,3 @@ def _apply_address_change(order: Order, event: ShippingAddressChanged) -> Order:
         address=order.address + 1,
         risk=None,
     )
-
-
-def assigned_units(assignments: Sequence[Assignment]) -> list[Units]:
-    """Return the units of all the assignments."""
-    return [units for assignment in assignments for units in assignment.units]

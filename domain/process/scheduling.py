@@ -9,8 +9,8 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
-from orderwright.domain.order.decider import outcome_of
 from orderwright.domain.order.events import OptionalEmail
+from orderwright.domain.order.state import outcome_of
 from orderwright.domain.process.core.jobs import (
     AUTHORIZATION,
     EDIT,

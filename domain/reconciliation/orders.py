@@ -13,7 +13,6 @@ from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import unbilled_surplus
 from orderwright.domain.reconciliation.ledgers import Difference
@@ -114,7 +113,7 @@ def _unresolved(view: OrderView, lines: list[OrderLine], units: int) -> int:
     if units <= 0:
         return 0
     refunded = sum(refund.amount() for refund in view.payment.refunds.values())
-    refunded += view.payment.refunded_externally(require_placed(view).total.currency)
+    refunded += view.payment.refunded_externally(view.placed.total.currency)
     refunded += sum(refund.amount.amount for refund in view.process.outside_refunds)
     price = min(line.amount * units // line.quantity for line in lines)
     is_refunded = refunded and refunded >= price
