@@ -229,6 +229,7 @@ class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
     note: Note
     at: datetime
     was_cancelled: bool = False
+    repaid: int = 0
 
     def decide(self, payment: Payment) -> Events:
         """Settle a parcel only if the gateway cannot capture its payment, so that the customer never pays twice."""
@@ -241,7 +242,13 @@ class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
                 "payment nor record it as paid elsewhere"
             )
         settled = events.ParcelSettled(
-            fulfillment_id=self.fulfillment_id, amount=self.amount, how=self.how, by=self.by, note=self.note, at=self.at
+            fulfillment_id=self.fulfillment_id,
+            amount=self.amount,
+            how=self.how,
+            by=self.by,
+            note=self.note,
+            at=self.at,
+            repaid=self.repaid,
         )
         return [settled]
 

@@ -176,13 +176,15 @@ class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
         return f"capture for {format_parcel(self.fulfillment_id)} rejected ({self.code})"
 
 
-class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
+class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator resolved the missing payment for a shipped parcel.
 
     `how` is `elsewhere` if the customer paid outside the payment gateway, or `written_off` if the shop will not
-    collect the money.
+    collect the money. `repaid` is the part of `amount`, in minor units, that the customer had paid in advance and got
+    back after cancelling these goods.
     """
 
+    SCHEMA = 2
     LEDGER = None
 
     fulfillment_id: str
@@ -191,6 +193,7 @@ class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
+    repaid: int = 0
 
     def summary(self) -> str:
         how = "written off" if self.how == "written_off" else "paid outside the gateway"

@@ -454,7 +454,9 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
             return replace(payment, open=None, capture_failed=failed)
         case events.ParcelSettled():
             failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel != event.fulfillment_id}
-            settled = {**payment.settled, event.fulfillment_id: event.amount}
+            # The advance payment still counts as credit, so its part of the amount must not count again.
+            rest = replace(event.amount, amount=event.amount.amount - event.repaid)
+            settled = {**payment.settled, event.fulfillment_id: rest}
             return replace(payment, settled=settled, capture_failed=failed)
 
         # Voids
