@@ -77,28 +77,28 @@ bench-scale: venv-dev ## throughput with 1, 2 and 4 workers over RabbitMQ and pg
 
 .PHONY: chaos
 chaos: venv-dev ## run the rows of the fault matrix that every commit must pass (ROW=F24 and SEED=7 for one)
-	@$(BIN)/python -m tests.chaos $(addprefix --row ,$(ROW)) --seed $(or $(SEED),1) $(ARGS)
+	@$(BIN)/python -m tests.faults.chaos $(addprefix --row ,$(ROW)) --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: chaos-long
 chaos-long: venv-dev ## also run the on-demand rows, then kill each process in turn under load (ORDERS=2000)
-	@$(BIN)/python -m tests.chaos --level C --level N --seed $(or $(SEED),1) $(ARGS)
-	@ORDERWRIGHT_CHAOS_ORDERS=$(or $(ORDERS),2000) $(BIN)/python -m pytest -m slow -n 0 tests/chaos
+	@$(BIN)/python -m tests.faults.chaos --level C --level N --seed $(or $(SEED),1) $(ARGS)
+	@ORDERWRIGHT_CHAOS_ORDERS=$(or $(ORDERS),2000) $(BIN)/python -m pytest -m slow -n 0 tests/faults/chaos
 
 .PHONY: drill
 drill: venv-dev ## run local clusters and kill, freeze or disconnect each node in turn (ORDERS=5000 SEED=1)
-	@$(BIN)/python -m tests.drill --orders $(or $(ORDERS),5000) --seed $(or $(SEED),1) $(ARGS)
+	@$(BIN)/python -m tests.faults.drill --orders $(or $(ORDERS),5000) --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: mutants
 mutants: venv-dev ## inject known bugs and verify that the checker finds each (ARGS="M2 M9" selects some)
-	@$(BIN)/python -m tests.mutants $(ARGS)
+	@$(BIN)/python -m tests.faults.mutants $(ARGS)
 
 .PHONY: mutation-score
 mutation-score: venv-dev ## count how many of 300 random mutants in money and stock code the tests catch (SEED=1)
-	@$(BIN)/python -m tests.mutation_score --seed $(or $(SEED),1) $(ARGS)
+	@$(BIN)/python -m tests.faults.mutation_score --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: simulate
 simulate: venv-dev ## run the pipeline under simulated faults, thousands of seeds on all cores (SEEDS=10000; ARGS="--seed 123 --trace")
-	@$(BIN)/python -m tests.simulation --seeds $(or $(SEEDS),10000) $(ARGS)
+	@$(BIN)/python -m tests.faults.simulation --seeds $(or $(SEEDS),10000) $(ARGS)
 
 ##@ Generate and maintain
 

@@ -26,7 +26,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
-from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.kit.postgres.projections import catch_up
 
 TIMEOUT_S = 600.0
 

@@ -26,7 +26,7 @@ import orjson
 
 from benchmarks.deployed import PROCESSES, Deployment, Pipeline, Result, deploy
 from benchmarks.resource_usage import peak_mb
-from tests.waiting import await_that
+from tests.kit.waiting import await_that
 
 PACED_PER_S = 30
 FLASH_SKU = "FLASH"

@@ -32,7 +32,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries
-from tests.application.projections.histories import generate_history, store_events
+from tests.kit.event_histories import generate_history, store_events
 
 SAMPLE = 6000
 CUSTOMERS = 20_000

@@ -29,8 +29,8 @@ import psycopg
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
-from tests.faults.signals import children_of
-from tests.servers.simulator import Simulator
+from tests.kit.faults.signals import children_of
+from tests.kit.servers.simulator import Simulator
 
 PROCESSES = (("worker",), ("worker",), ("relay",), ("projector",))
 TIMEOUT_S = 900.0

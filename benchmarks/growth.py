@@ -23,7 +23,7 @@ from orderwright.application.reports import REPORTS
 from orderwright.application.reports.period import Period
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from tests.faults.signals import children_of
+from tests.kit.faults.signals import children_of
 
 Query = Callable[[], Iterable[object]]
 

@@ -32,7 +32,7 @@ from orderwright.application.leases.manager import LeaseManager
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector, partition
 from orderwright.workers.projector.projector import Projector
-from tests.application.projections.histories import HistoryGenerator, store_events
+from tests.kit.event_histories import HistoryGenerator, store_events
 
 DEADLINE_S = 600.0
 POLL_S = 0.01

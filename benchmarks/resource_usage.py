@@ -6,7 +6,7 @@ from pathlib import Path
 
 import psycopg
 
-from tests.faults.signals import children_of
+from tests.kit.faults.signals import children_of
 
 TICKS = os.sysconf("SC_CLK_TCK")
 

@@ -30,9 +30,9 @@ from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import DEAD_QUEUE, QUEUES, Runtime
-from tests.faults.rabbitmq import pid_of
-from tests.servers.rabbitmq import RabbitNode, find_server_script
-from tests.servers.simulator import Simulator
+from tests.kit.faults.rabbitmq import pid_of
+from tests.kit.servers.rabbitmq import RabbitNode, find_server_script
+from tests.kit.servers.simulator import Simulator
 
 WORKERS = (1, 2, 4)
 MAX_OPEN_ORDERS = 240

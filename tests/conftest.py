@@ -20,20 +20,20 @@ import pytest
 
 from orderwright.entrypoints.process_tuning import tune_gc
 from orderwright.infrastructure.embedded import EmbeddedPostgres
-from tests.servers.certificates import Certificates, find_openssl
-from tests.servers.etcd import EtcdCluster, find_etcd
-from tests.servers.pgbouncer import PgBouncer, find_pgbouncer
-from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_directory
-from tests.servers.selection import Node, choose, new_rabbitmq, postgres_in
+from tests.kit.servers.certificates import Certificates, find_openssl
+from tests.kit.servers.etcd import EtcdCluster, find_etcd
+from tests.kit.servers.pgbouncer import PgBouncer, find_pgbouncer
+from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_directory
+from tests.kit.servers.selection import Node, choose, new_rabbitmq, postgres_in
 
 pytest_plugins = [
-    "tests.plugins.caches",
-    "tests.plugins.retries",
-    "tests.plugins.seeds",
-    "tests.plugins.tiers",
-    "tests.servers.simulator",
-    "tests.servers.stripe",
-    "tests.support.fixtures",
+    "tests.kit.plugins.caches",
+    "tests.kit.plugins.retries",
+    "tests.kit.plugins.seeds",
+    "tests.kit.plugins.tiers",
+    "tests.kit.servers.simulator",
+    "tests.kit.servers.stripe",
+    "tests.kit.shop.fixtures",
 ]
 
 REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
@@ -45,7 +45,7 @@ def pytest_configure() -> None:
 
 
 def pytest_report_header() -> str:
-    """Report which servers the tests use. See `tests.servers.selection`."""
+    """Report which servers the tests use. See `tests.kit.servers.selection`."""
     return choose().describe()
 
 

@@ -22,10 +22,10 @@ fi
 # Old libraries trigger deprecation warnings in their newer dependencies, so these are not errors here.
 # With the lowest Typer, arguments lose their help text; `make test` checks that we declare it.
 "$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning -k "not has_help_text" \
-    tests/infrastructure/serialization/test_codec.py tests/application/settings/test_startup_settings.py tests/application/diagnostics/test_logs.py tests/application/submission \
-    tests/infrastructure/gateways tests/infrastructure/messaging/test_memory_broker.py tests/infrastructure/postgres/test_pooler.py \
-    tests/entrypoints/cli/test_help.py tests/entrypoints/web/dashboard/test_auth.py tests/entrypoints/web/dashboard/test_read_only_pages.py
+    tests/unit/infrastructure/serialization/test_codec.py tests/unit/application/settings/test_startup_settings.py tests/unit/application/diagnostics/test_logs.py tests/unit/application/submission \
+    tests/unit/infrastructure/gateways tests/integration/infrastructure/gateways tests/unit/infrastructure/messaging/test_memory_broker.py tests/integration/infrastructure/postgres/test_pooler.py \
+    tests/unit/entrypoints/cli/test_help.py tests/integration/entrypoints/web/dashboard/test_auth.py tests/integration/entrypoints/web/dashboard/test_read_only_pages.py
 
 # SQLAlchemy is tested only here. Wherever it is installed, pgmq imports it, which slows the start of every process.
 "$uv" pip install --quiet --python "$python" -c "$workdir/lowest.txt" "sqlalchemy>=2,<2.2"
-"$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning -k sqlalchemy tests/workers/intake/test_outbox.py
+"$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning -k sqlalchemy tests/integration/workers/intake/test_outbox.py

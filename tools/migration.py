@@ -13,7 +13,7 @@ from typing import Any
 
 import psycopg
 
-from tests.servers.postgres import postgres_server_in
+from tests.kit.servers.postgres import postgres_server_in
 
 ROOT = Path(__file__).parents[1]
 FUNCTIONS = ROOT / "migrations/functions"

@@ -15,10 +15,10 @@ from itertools import islice
 from pathlib import Path
 
 from orderwright.entrypoints.demo import northwind, scenario
-from tests.browser.driver import DashboardDriver
-from tests.e2e.program import Program
-from tests.servers.chromium import chromium, find_chromium
-from tests.servers.simulator import Simulator
+from tests.kit.program import Program
+from tests.kit.servers.chromium import chromium, find_chromium
+from tests.kit.servers.simulator import Simulator
+from tests.kit.web.driver import DashboardDriver
 
 PICTURES = Path(__file__).parents[1] / "docs" / "pictures"
 SIZE = {"width": 1120, "height": 1052, "deviceScaleFactor": 1.25, "mobile": False}

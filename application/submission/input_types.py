@@ -3,7 +3,7 @@
 A dictionary literal must match `OrderInput`, so that a type checker reports a misspelled field. A variable of a type
 such as `dict[str, Any]` must also be accepted, but a union with `Mapping[str, Any]` would accept every literal too.
 `_OrderVariable` and `_PartVariable` are therefore types that such variables satisfy and literals do not. mypy and
-pyright infer literals differently, so some members apply to only one of them. `tests/docs/test_type_checks.py` checks both.
+pyright infer literals differently, so some members apply to only one of them. `tests/system/docs/test_type_checks.py` checks both.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

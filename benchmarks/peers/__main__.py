@@ -32,8 +32,8 @@ from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
 from benchmarks.peers.job import SCHEMA, SKUS, make_order, submit_all
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright import OrderProducer
-from tests.faults.rabbitmq import pid_of
-from tests.servers.rabbitmq import RabbitNode, find_server_script
+from tests.kit.faults.rabbitmq import pid_of
+from tests.kit.servers.rabbitmq import RabbitNode, find_server_script
 
 ORDERWRIGHT = "Orderwright"
 WORKERS = 2

@@ -10,8 +10,8 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from tests.servers.ports import reserve_port
-from tests.waiting import await_that
+from tests.kit.servers.ports import reserve_port
+from tests.kit.waiting import await_that
 
 PROGRAM = "temporal"
 NOT_INSTALLED = (

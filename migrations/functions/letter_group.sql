@@ -1,5 +1,5 @@
 -- Returns a hash of the step or queue and the normalized reason, for grouping by dead_letters.cause_hash. A test
--- compares this with the Python version in `tests/memory/dead_letter_grouping.py`.
+-- compares this with the Python version in `tests/kit/memory/dead_letter_grouping.py`.
 --
 -- The body is not a string, so PostgreSQL resolves `letter_words` now. A restore runs with an empty search_path.
 

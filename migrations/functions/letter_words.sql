@@ -1,5 +1,5 @@
 -- Normalizes a failure reason by masking quoted text and words that contain digits. Three-digit status codes are kept.
--- A test compares this with the Python version in `tests/memory/dead_letter_grouping.py`.
+-- A test compares this with the Python version in `tests/kit/memory/dead_letter_grouping.py`.
 
 CREATE OR REPLACE FUNCTION letter_words(reason text) RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT regexp_replace(

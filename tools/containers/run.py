@@ -21,9 +21,9 @@ from engine import Engine, files_limit
 from installation import ROOT, Installation
 
 TESTS = (
-    "tests/infrastructure/postgres",
-    "tests/infrastructure/messaging/test_rabbitmq_broker.py",
-    "tests/servers/test_servers.py",
+    "tests/integration/infrastructure/postgres",
+    "tests/integration/infrastructure/messaging/test_rabbitmq_broker.py",
+    "tests/integration/kit/servers/test_servers.py",
 )
 
 

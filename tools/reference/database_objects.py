@@ -7,7 +7,7 @@ from tempfile import TemporaryDirectory
 import psycopg
 
 from orderwright.infrastructure.postgres.schema_check import OBJECTS_FILE, read_objects
-from tests.servers.postgres import postgres_server_in
+from tests.kit.servers.postgres import postgres_server_in
 
 PATH = Path(__file__).parents[2] / "migrations" / OBJECTS_FILE
 

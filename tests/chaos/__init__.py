@@ -1,1 +1,0 @@
-"""Chaos tests: inject faults into real processes, then verify the invariants with `tests.checker`."""

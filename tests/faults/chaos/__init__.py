@@ -1,0 +1,1 @@
+"""Chaos tests: inject faults into real processes, then verify the invariants with `tests.kit.checker`."""

@@ -1,0 +1,299 @@
+"""The catalog of injected bugs, each with the scenario that exposes it and the invariants that must detect it."""
+
+from tests.faults.mutants.patch import Edit, Mutant
+
+JOB_QUEUE_SQL = "infrastructure/postgres/queries/job_queue.sql"
+JOB_QUEUE = "infrastructure/postgres/job_queue.py"
+APPEND = "migrations/functions/append_units.sql"
+CLAIMS = "migrations/functions/claim_runs.sql"
+LOCKS = "migrations/functions/lock_keys.sql"
+
+
+def _mutant(name: str, bug: str, scenario: str, caught_by: str, *edits: Edit) -> Mutant:
+    return Mutant(name=name, bug=bug, scenario=scenario, caught_by=frozenset(caught_by.split()), edits=edits)
+
+
+MUTANTS: tuple[Mutant, ...] = (
+    _mutant(
+        *("M1", "wake-ups are acknowledged before the claim", "killed_after_wake_up", "K8 K18 K34 K35"),
+        Edit(
+            "workers/step_worker/job_claiming.py",
+            "        self._pending.append((self._deps.clock(), wakeup))",
+            "        self._pending.append((self._deps.clock(), wakeup))\n        wakeup.ack()",
+        ),
+    ),
+    _mutant(
+        *("M2", "the idempotency key changes with every attempt", "flaky_services", "K10 K11"),
+        Edit(
+            "workers/step_worker/service_calls.py",
+            "                call.request,",
+            "                __import__('msgspec').structs.replace(call.request,"
+            " key=f'{call.request.key}:{call.run.attempts}')"
+            " if hasattr(call.request, 'key') else call.request,",
+        ),
+    ),
+    _mutant(
+        *("M2b", "an EasyPost shipment is bought before its ID is stored", "lost_label_purchases", "K20"),
+        Edit(
+            "infrastructure/gateways/easypost/carrier.py",
+            "        recorded = self.shipments.bind(",
+            "        shipment = self._buy(shipment, request)\n        recorded = self.shipments.bind(",
+        ),
+    ),
+    _mutant(
+        *("M3", "writes do not check the fencing token", "frozen_worker", "K24"),
+        Edit(APPEND, "(held.epoch = s.epoch) IS NOT TRUE", "held.epoch IS NULL"),
+    ),
+    _mutant(
+        *("M4", "the checkpoint and its rows commit separately", "projector_killed", "K16 K17"),
+        Edit(
+            "infrastructure/postgres/projections/projector.py",
+            "        with transaction(connection):",
+            "        if connection:",
+        ),
+    ),
+    _mutant(
+        *("M5", "ON CONFLICT DO NOTHING on append", "concurrent_cancel", "K1 K4 K7 K8 K12"),
+        Edit(
+            APPEND,
+            "WHERE c.expected <> coalesce(e.version, 0) AND c.unit <> ALL (fenced) AND c.unit <> ALL (repeated);",
+            "WHERE false;",
+        ),
+        Edit(APPEND, "    ORDER BY e.n;", "    ORDER BY e.n\n    ON CONFLICT DO NOTHING;"),
+    ),
+    _mutant(
+        *("M6", "the relay marks wake-ups as sent before publishing", "relay_killed", "K18 K35"),
+        Edit(JOB_QUEUE_SQL, "SET wake_at = clock_timestamp() + interval '10 s'", "SET wake_at = 'infinity'", times=2),
+    ),
+    _mutant(
+        *("M7", "a publisher confirm timeout counts as success", "confirm_timeout", "K18 K22 K35"),
+        Edit(
+            "infrastructure/messaging/publisher.py",
+            "            timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))",
+            "            timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))\n"
+            "            if timed_out:\n                return None",
+        ),
+    ),
+    _mutant(
+        *("M8", "messages are published without `mandatory`", "queue_deleted", "K18 K35"),
+        Edit(
+            "infrastructure/messaging/connection.py",
+            "routing_key=message.queue, mandatory=is_queue)",
+            "routing_key=message.queue)",
+        ),
+    ),
+    _mutant(
+        *("M9", "the projector reads past uncommitted events", "flaky_services", "K5 K16 K27"),
+        Edit(
+            "infrastructure/postgres/projections/projector.py",
+            "        return self._mark.observe(head[0], appenders)",
+            "        return head[0]",
+        ),
+    ),
+    _mutant(
+        *("M10", "undecodable messages are acknowledged and dropped", "unreadable", "K21 K22"),
+        Edit(
+            "infrastructure/messaging/consumer_session.py",
+            "            self._handlers.on_unreadable(inbound, reason)",
+            "            inbound.settle()",
+        ),
+    ),
+    _mutant(
+        *("M11", "attempts are counted in memory", "carrier_down", "K21 K23"),
+        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=2),
+        Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
+        Edit(
+            JOB_QUEUE,
+            "return [Job(_key(row[:4]), *row[4:9]) for row in rows]",
+            "return [Job(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
+        ),
+        Edit(
+            JOB_QUEUE,
+            "def _key(columns",
+            "_TRIED = {}\n\n\ndef _tried(run):\n    _TRIED[run] = _TRIED.get(run, 0) + 1\n"
+            "    return _TRIED[run]\n\n\ndef _key(columns",
+        ),
+    ),
+    _mutant(
+        *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
+        Edit(
+            "domain/process/stock/allocation.py",
+            "parcel.created.warehouse, parcel_id, removed, context",
+            "parcel.created.warehouse, parcel_id, removed if kept[parcel_id] else (), context",
+        ),
+    ),
+    _mutant(
+        *("M13", "stock is checked outside the lock", "scarce_stock", "K13"),
+        Edit(
+            "application/engine/stock_cache.py",
+            "set(streams).difference(uncached)",
+            "set().difference(uncached)",
+        ),
+        Edit(
+            "application/engine/stock_cache.py",
+            "versions):\n            self._ledgers[recorded.stream].apply(recorded.event)",
+            "versions):\n            self._ledgers[recorded.stream].version += 1",
+        ),
+    ),
+    _mutant(
+        *("M14", "a projection adds totals instead of differences", "flaky_services", "K9 K16"),
+        Edit(
+            "infrastructure/postgres/projections/builtin_projections.py",
+            "after.get(stage, 0) - before.get(stage, 0)",
+            "after.get(stage, 0)",
+        ),
+    ),
+    _mutant(
+        *("M15", "timers use the worker's clock", "early_timer", "K26"),
+        Edit(
+            JOB_QUEUE_SQL,
+            "    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s"
+            " AND r.due_at <= clock_timestamp()",
+            "    WHERE r.state = 'ready' AND r.wake_at <= to_timestamp(%(now)s) + %(ahead)s"
+            " AND r.due_at <= to_timestamp(%(now)s)",
+        ),
+        Edit(
+            JOB_QUEUE,
+            'self._claim("claim_due", arguments)',
+            'self._claim("claim_due", {"now": __import__("time").time(), **arguments})',
+        ),
+    ),
+    _mutant(
+        *("M16", "circuit breaker state is not shared between processes", "outage", "K25"),
+        Edit(
+            "application/breakers/shared_breakers.py",
+            "            self._sync_with_store()\n",
+            "            self._sync_with_store() if self._time[0] == NEVER else None\n",
+        ),
+        Edit(
+            "application/breakers/shared_breakers.py",
+            "not self._store.compare_and_set(after, history, process=self._process):",
+            "self._store.compare_and_set(after, history, process=self._process) is None:",
+        ),
+    ),
+    _mutant(
+        *("M17", "a dead letter is stored without its body", "unreadable", "K21"),
+        Edit("workers/dead_letter_consumer.py", "        body=inbound.body[:BODY_LIMIT],", '        body=b"",'),
+    ),
+    _mutant(
+        *("M18", "lease expiry uses the local clock", "skewed_relay", "K24"),
+        Edit(
+            JOB_QUEUE_SQL,
+            "WHERE h.expires_at <= clock_timestamp()\n   OR (h.has_beacon",
+            "WHERE h.expires_at <= to_timestamp(%(now)s)\n   OR (h.has_beacon",
+        ),
+        Edit(JOB_QUEUE, "self._rows(owners_query, {})", 'self._rows(owners_query, {"now": __import__("time").time()})'),
+    ),
+    _mutant(
+        *("M19", "money is stored as a float", "flaky_services", "K6 K37"),
+        Edit(
+            "infrastructure/postgres/event_rows.py",
+            "name, schema, data = codec.encode(event)",
+            "name, schema, data = codec.encode(event)\n"
+            "            if name == 'Captured':\n"
+            "                data = __import__('re').sub(rb'\"amount\":(\\d+)', rb'\"amount\":\\1.0', data)",
+        ),
+    ),
+    _mutant(
+        *("M20", "a lock is not released at commit", "scarce_stock", "K24 K33"),
+        Edit(LOCKS, "PERFORM pg_advisory_xact_lock(k.h)", "PERFORM pg_advisory_lock(k.h)"),
+    ),
+    _mutant(
+        *("M21", "personal data is stored in plain text", "cancelled", "K38"),
+        Edit(
+            "application/submission/to_event.py",
+            "person=key.encrypt_person(person) if key else wrap_unencrypted(person),",
+            "person=wrap_unencrypted(person),",
+        ),
+    ),
+    _mutant(
+        *("M22", "orders are encrypted with keys that are never stored", "cancelled", "K39"),
+        Edit(
+            "infrastructure/encryption/key_store.py",
+            "self.table.add(list(new.values()))",
+            "new",
+        ),
+    ),
+    _mutant(
+        *("M23", "a parcel whose capture failed counts as paid", "failed_capture", "K10"),
+        Edit(
+            "domain/payment/state.py",
+            "return fulfillment_id in self.captured or fulfillment_id in self.settled",
+            "return fulfillment_id in {*self.captured, *self.settled, *self.capture_failed}",
+        ),
+    ),
+    _mutant(
+        *("M24", "a refund is retried with a new key after a timeout", "flaky_refunds", "K40"),
+        Edit(
+            "domain/process/payments/refunds.py",
+            "key=idempotency_key(changes, pending.key if pending else None),",
+            "key=idempotency_key(changes, f'{pending.key}:{context.now.timestamp()}' if pending else None),",
+        ),
+    ),
+    _mutant(
+        *("M25", "an approved refund does not reduce the refundable amount", "flaky_refunds", "K40"),
+        Edit(
+            "domain/payment/state.py",
+            "return captured.amount - approved",
+            "return captured.amount",
+        ),
+    ),
+    _mutant(
+        *("M26", "a pending response counts as success", "flaky_refunds", "K10 K40"),
+        Edit(
+            "domain/process/steps/__init__.py",
+            "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
+            "return resolve_manually(view, job.key, True, response.reference, context)",
+        ),
+    ),
+    _mutant(
+        *("M27", "a cancellation does not wait for the warehouse", "sent_by_a_warehouse", "K41"),
+        Edit(
+            "domain/process/scheduling.py",
+            "any(parcel.open or _must_cancel_pick(view, parcel) for",
+            "any(parcel.open for",
+        ),
+        Edit(
+            "domain/process/scheduling.py",
+            "    if _must_cancel_pick(view, parcel):\n        return _warehouse_job(view, Step.STAND_DOWN",
+            "    if view.order.holds:\n        return _warehouse_job(view, Step.STAND_DOWN",
+        ),
+    ),
+    _mutant(
+        *("M28", "a pick request uses a new key for every attempt", "sent_by_a_warehouse", "K41"),
+        Edit(
+            "domain/process/shipping/picking.py",
+            "        key=idempotency_key(changes, parcel.open_key),\n        fulfillment_id",
+            "        key=idempotency_key(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n"
+            "        fulfillment_id",
+        ),
+    ),
+    _mutant(
+        *("M29", "units missing from a pick stay in stock", "sent_by_a_warehouse", "K13"),
+        Edit(
+            "domain/process/shipping/picking.py",
+            "        changes += on_stock(context, stream, write_off)",
+            "        del write_off",
+        ),
+    ),
+    _mutant(
+        *("M30", "a second parcel ships on a used-up authorization", "single_capture", "K8 K35"),
+        Edit(
+            "domain/process/payments/steps.py",
+            "    if payment.remainder() > 0 and payment.drawn_on and (",
+            "    if not payment and (",
+        ),
+    ),
+    _mutant(
+        *("M31", "a parcel does not wait for its custom step", "custom_steps", "K43"),
+        Edit("domain/process/scheduling.py", 'not (blocked or blocks(view, "dispatch", number))', "not blocked"),
+    ),
+    _mutant(
+        *("M32", "a pending custom step counts as finished", "custom_steps", "K43"),
+        Edit("domain/process/custom_steps/progress.py", '{"done", "skipped",', '{"waiting", "done", "skipped",'),
+    ),
+    _mutant(
+        *("M33", "an order closes without the undo of its custom step", "custom_steps", "K44"),
+        Edit("domain/process/custom_steps/steps.py", "needs_undo=task.step.has_undo", "needs_undo=False"),
+    ),
+)

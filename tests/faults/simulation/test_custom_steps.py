@@ -1,0 +1,21 @@
+"""The invariants hold with random custom steps."""
+
+import pytest
+
+from tests.faults.simulation.parallel import run_chunk
+from tests.faults.simulation.step_scenarios import scenario_with_steps
+from tests.kit.plugins.seeds import run_seed
+
+SEEDS_PER_PART, PARTS = 10, 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(PARTS))
+def test_invariants_hold_with_random_custom_steps(part: int) -> None:
+    outcomes = run_chunk((run_seed() * PARTS + part) * SEEDS_PER_PART, SEEDS_PER_PART, scenario_with_steps)
+    failures = [
+        f"{subject}: {description}\n    python -m tests.faults.simulation --custom-steps --seed {outcome.seed} --trace"
+        for outcome in outcomes
+        for subject, description in outcome.findings[:1]
+    ]
+    assert not failures, "\n" + "\n".join(failures)

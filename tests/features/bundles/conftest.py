@@ -1,0 +1,16 @@
+"""The fixture for the tests of bundles."""
+
+from contextlib import closing
+
+import pytest
+
+from tests.kit.shop.bundles import BundleShop
+
+
+@pytest.fixture
+def shop():
+    """Every test ends with the findings of the independent checker and of reconciliation."""
+    with closing(BundleShop()) as opened:
+        yield opened
+        assert opened.violations() == []
+        assert [job for job in opened.store.runs() if job.state == "dead"] == []

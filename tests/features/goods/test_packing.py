@@ -1,0 +1,117 @@
+"""Parcels that staff record as packed. `o1` has 3 cups and a pot."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.projections.order_problems import ROUTINE_EVENTS
+from orderwright.application.shipping.packing import PackParcel, UnpackParcel
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import ParcelPacked
+from orderwright.domain.process.attention.order_problems import order_items
+from tests.kit.shop.returns import ReturnsShop
+
+PACK = PackParcel("o1", lines={1: 3, 2: 1})
+
+
+@pytest.fixture
+def shop():
+    with closing(ReturnsShop()) as shop:
+        for sku, quantity in (("cup", 6), ("pot", 2), ("jug", 1), ("urn", 1)):
+            shop.receive(sku, quantity)
+        shop.submit()
+        yield shop
+        assert shop.violations() == []
+
+
+def problems(shop):
+    return [item.problem for item in order_items(shop.view("o1"))]
+
+
+def swap(shop, line, sku):
+    return shop.do(c.EditOrder("o1", swap=[c.Swap(line=line, sku=sku)]))
+
+
+def test_only_the_exact_contents_of_a_parcel_that_may_ship_are_recorded(shop):
+    for lines, reason in (
+        ({1: 3}, "lacks 1 x pot"),
+        ({1: 4, 2: 1}, "other units"),
+        ({1: 3, 2: 1, 9: 1}, "other units"),
+    ):
+        with pytest.raises(CommandRefused, match=reason):
+            shop.do(PackParcel("o1", lines=lines))
+    shop.do(c.HoldOrder("o1"))
+    with pytest.raises(CommandRefused, match="on hold"):
+        shop.do(PACK)
+    shop.do(c.ReleaseOrder("o1"))
+    statuses = [shop.do(command).status for command in (PACK, PACK, UnpackParcel("o1"), UnpackParcel("o1"), PACK)]
+    assert statuses == ["applied", "no_change", "applied", "no_change", "applied"]
+    assert (problems(shop), ParcelPacked in ROUTINE_EVENTS) == ([], True)
+    shop.ship()
+    assert shop.do(PACK).status == "no_change"
+    with pytest.raises(CommandRefused, match="already left"):
+        shop.do(UnpackParcel("o1"))
+
+
+def test_a_write_off_takes_packed_units_last_and_repacking_leaves_the_stock_in_question(shop):
+    shop.submit("o2")
+    shop.do(PackParcel("o2", lines={1: 3, 2: 1}))
+    assert shop.do(c.AdjustStock("north", "pot", -1, reason="broken")).effect.other_orders == ("o1",)
+    shop.do(c.AdjustStock("north", "pot", -1, reason="count"))
+    assert "Parcel 1 changed after it was packed: take out 1 x pot" in [i.problem for i in order_items(shop.view("o2"))]
+    shop.do(PackParcel("o2", lines={1: 3}))
+    assert {item.kind for item in order_items(shop.view("o2"))} == {"stock_check"}
+
+
+@pytest.mark.parametrize("answer", [c.DismissItem("o1", item="check-1-1-4", note="repacked"), UnpackParcel("o1")])
+def test_repeated_swaps_ask_for_one_check(shop, answer):
+    swap(shop, 2, "jug")
+    swap(shop, 3, "urn")
+    [problem] = problems(shop)
+    assert (
+        "may already be packed with 1 x pot, 1 x jug, which must no longer ship in it, and without 1 x urn" in problem
+    )
+    shop.do(answer)
+    assert problems(shop) == []
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    assert problems(shop) == ["Parcel 1 may already be packed with 1 x cup, which must no longer ship in it"]
+
+
+def test_an_edited_parcel_is_listed_until_it_is_repacked(shop):
+    shop.do(PACK)
+    assert "parcel 1 is already packed" in swap(shop, 2, "jug").notice
+    swap(shop, 3, "urn")
+    assert problems(shop) == ["Parcel 1 changed after it was packed: take out 1 x pot and put in 1 x urn"]
+    with pytest.raises(CommandRefused, match="cannot be dismissed"):
+        shop.do(c.DismissItem("o1", item=shop.items()[0], note="done"))
+    shop.do(PackParcel("o1", lines={1: 3, 4: 1}))
+    shop.ship()
+    assert problems(shop) == []
+
+
+def test_a_packed_parcel_with_a_new_address_needs_its_new_label(shop):
+    shop.do(PACK)
+    address = c.Address(name="Test Customer", street="2 Test Street", city="Leeds", country="GB")
+    assert "already packed" in shop.do(c.ChangeAddress("o1", address=address)).notice
+    assert problems(shop) == ["Parcel 1 changed after it was packed: replace its label"]
+    assert "replaced after it was packed" in shop.do(c.ShipParcel("o1"), dry_run=True).notice
+    shop.do(PACK)
+    assert (shop.do(c.ShipParcel("o1")).notice, problems(shop)) == ("", [])
+
+
+def test_the_preview_of_a_shipment_names_other_packed_units_and_a_hold(shop):
+    shop.do(PACK)
+    swap(shop, 2, "jug")
+    shop.do(c.HoldOrder("o1"))
+    notice = shop.do(c.ShipParcel("o1"), dry_run=True).notice
+    assert notice == "parcel 1 was last packed with other units: 3 x cup, 1 x pot; the order is on hold"
+
+
+def test_a_cancelled_parcel_is_listed_until_it_is_unpacked(shop):
+    shop.do(PACK)
+    assert "parcel 1 is already packed" in shop.do(c.CancelOrder("o1"), dry_run=True).notice
+    shop.do(c.CancelOrder("o1"))
+    assert problems(shop) == ["Parcel 1 is packed with 3 x cup, 1 x pot, but was cancelled"]
+    shop.do(UnpackParcel("o1", parcel=1))
+    assert (problems(shop), shop.view("o1").fulfillments[1].packed) == ([], ())

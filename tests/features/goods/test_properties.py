@@ -1,0 +1,142 @@
+"""Random histories of the physical model, and seeded bugs that it must find. `python -m tests.features.goods` runs more."""
+
+from collections import Counter
+from contextlib import closing
+
+import pytest
+
+from orderwright.application.commands.stock_command import StockPlan
+from orderwright.application.engine import promise_reader
+from orderwright.application.shipping import batch_shipping
+from orderwright.application.stock.count_stock import CountHistory
+from orderwright.commands import CancelIncomingStock, DismissItem
+from orderwright.domain import stock_count
+from orderwright.domain.backorder_queue import BackorderQueue
+from orderwright.domain.order import Order, editing
+from orderwright.domain.process import mark_shipped, scheduling
+from orderwright.domain.process.core import warehouse_selection
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import capture_amounts, non_gateway_refunds
+from orderwright.domain.process.shipping import departures, goods_checks
+from orderwright.domain.process.stock import allocation, promise_dates, stock_losses
+from orderwright.infrastructure.gateways.easypost import objects, tracking
+from tests.kit.goods.warehouse import ACTIONS, Warehouse
+
+SLOW_SEEDS = [*range(6, 30), 2030]
+OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
+"""A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
+
+amount_due = edits.amount_due
+since_purchase = tracking._since_purchase
+
+
+def play(seed, actions=ACTIONS):
+    model = Warehouse(seed)
+    with closing(model.shop):
+        return model, model.run(actions=actions)
+
+
+def is_found(invariant, known_seed):
+    """Try the seed that is known to find the bug. Search the others only if its history has changed."""
+    for seed in [known_seed, *range(500)]:
+        if any(text.startswith(invariant) for text in play(seed)[1]):
+            if seed != known_seed:
+                print(f"Replace the seed {known_seed} with {seed} to save the search.")  # noqa: T201
+            return True
+    return False
+
+
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
+def test_the_records_follow_the_goods_and_the_money(seed):
+    model, violations = play(seed)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [72, 97, 1380, 1894])
+def test_a_history_that_found_a_bug_passes(seed):
+    """The last two found a missed wake-up of waiting bundles, and a shortage check that ended too early."""
+    model, violations = play(seed, OLDER_ACTIONS)
+    assert not violations, "\n".join([*model.log, *violations])
+
+
+@pytest.mark.night
+def test_every_action_takes_effect():
+    without_effect = set(ACTIONS)
+    for seed in range(300):
+        without_effect -= (+play(seed)[0].effects).keys()
+        if not without_effect:
+            break
+    assert without_effect == set()
+
+
+def keep_old_status(shipment):
+    """The seeded bug: the status of an earlier parcel with the same tracking number counts for the new label."""
+    return shipment.tracker or objects.Tracker(status="unknown")
+
+
+def allocate_components_separately(*given):
+    return warehouse_selection._allocate_from(*given[:3])
+
+
+def keep_old_scans(shipment):
+    """The seeded bug: an earlier parcel with the same tracking number turns a delivery into a return."""
+    tracker = since_purchase(shipment)
+    return shipment.tracker if tracker.status == "delivered" else tracker
+
+
+def ignore_cancellations(view, edit):
+    """The seeded bug: the payment of an edit has the approved amount, although a cancellation has lowered the price."""
+    due = amount_due(view, edit)
+    return max(due, edit.due) if due else 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "expected", "seed"),
+    [
+        (scheduling, "owed_surplus", lambda _view: {}, "twice", 14),
+        (departures, "_unplanned_units", lambda *_: (), "twice", 6),
+        (departures, "_deduct_unplanned", lambda *_: (), "stock", 13),
+        (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
+        (Order, "is_incomplete", lambda _order: False, "incomplete", 5),
+        (tracking, "_since_purchase", keep_old_status, "missing", 0),
+        (allocation, "request_check", lambda *_: (), "missing", 6),
+        (allocation, "_outdate_label", lambda *_: (), "K41", 2),
+        (allocation, "end_plans", lambda *_: (), "twice", 2),
+        (CountHistory, "_packed_units", lambda *_: 0, "stock", 13),
+        (stock_count, "movements", lambda _event: Counter(), "stock", 3),
+        (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
+        (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
+        (allocation, "_place", lambda *_: None, "overtaken", 5),
+        (edits, "payment_must_wait", lambda _view: False, "early", 2018),
+        (edits, "_spare", lambda _view: 0, "amount: edit", 9),
+        (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
+        (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),
+        (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit", 1),
+        (goods_checks, "_claims", lambda *_: [], "missing", 2014),
+        (DismissItem, "decide", lambda *_: (), "advice", 0),
+        (tracking, "_since_purchase", keep_old_scans, "outcome", 1),
+        (edits, "amount_due", ignore_cancellations, "amount: edit", 2027),
+        (batch_shipping, "change_to_check", lambda *_: "", "batch", 2011),
+        (promise_dates.Supply, "until", lambda supply, _day: supply.unallocated, "promise", 18),
+        (promise_reader, "Place", lambda _ahead, own: promise_dates.Place(promise_dates.Queued(), own), "promise", 18),
+    ],
+)
+def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
+    monkeypatch.setattr(owner, name, bug)
+    assert is_found(expected, seed)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "bug", "seed"),
+    [
+        (stock_losses, "rest_of_bundles", lambda *_: (), 2003),
+        (warehouse_selection, "_allocate_with_bundles", allocate_components_separately, 0),
+    ],
+)
+def test_the_model_finds_a_partial_bundle(monkeypatch, owner, name, bug, seed):
+    monkeypatch.setattr(owner, name, bug)
+    monkeypatch.setattr(mark_shipped, "require_whole", lambda *_: None)  # it would refuse the report of such a parcel
+    assert is_found("partial", seed)

@@ -1,0 +1,229 @@
+"""Test that the payment invariants hold for random action sequences, and that the sequences detect injected bugs."""
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.application.payments import commands
+from orderwright.domain.process import scheduling, steps
+from orderwright.domain.process.attention import order_problems
+from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import capture_amounts, fraud_alerts
+from orderwright.domain.process.payments import sync as payment_sync
+from orderwright.domain.process.payments import sync_step as sync
+from orderwright.domain.process.payments.refunds import begin_refund
+from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
+from tests.kit.payments.histories import generate, shrink, violation
+from tests.kit.payments.scenario import run
+from tests.kit.plugins.seeds import run_seed
+
+BATCH_SIZE = 80
+REGRESSIONS = {
+    "a dispute takes back an overpayment that a clerk has already repaid": (
+        "clerk: submit; new_payment manual; lag ship; capture; clerk; dispute"
+    ),
+    "a clerk pays a failed refund of the whole order before its goods have shipped": (
+        "automatic clerk: stripe_refund; settle_refund failed; submit; clerk"
+    ),
+    "staff refund a mismatched payment after our own refund of it failed": (
+        "automatic too_little: submit; cancel; settle_refund failed; stripe_refund 500"
+    ),
+    "a replacement payment is captured before the first authorization": (
+        "stored preorder: submit; new_payment automatic; lag poll; hold"
+    ),
+    "one part of a refund is pending and another is rejected": (
+        "stored digital low_balance: submit; lag stripe_refund; ship; refund"
+    ),
+    "staff capture part of an authorization whose response was lost": (
+        "stored multicapture: lose_response; submit; capture 1000 false"
+    ),
+    "a single capture releases the money for a parcel on the pick list": (
+        "digital: submit; wait 130; new_payment stored; wait 10050"
+    ),
+}
+
+
+def returns(value):
+    return lambda _original: lambda *_, **__: value
+
+
+def sets(**fields):
+    return lambda original: lambda *arguments: replace(original(*arguments), **fields)
+
+
+def hides(kind):
+    return lambda original: lambda view: [item for item in original(view) if item.kind != kind]
+
+
+# The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
+BUGS = {
+    "no sync after a wait": (243, "release", sync, "_has_waited", returns(False)),
+    "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
+    "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
+    "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
+    "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
+    "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
+    "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
+    "unused payments are not voided": (17, "authorization", payment_sync, "_unused_payments", returns(())),
+    "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
+    "fraud alerts place no hold": (7, "fraud", fraud_alerts, "hold_changes", returns(())),
+    "captures ignore reviews": (1141, "fraud", scheduling, "delays_capture", returns(False)),
+    "a resolved dispute counts twice": (145, "overstated", payment_state, "_resolving_refund", returns("")),
+    "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
+}
+EDIT_BUGS = {
+    "an edit needs no payment": (36, "release", edits, "_spare", returns(9999)),
+    "a sync compares a payment that is being charged": (
+        40,
+        "ledger",
+        payment_sync,
+        "_is_being_charged",
+        returns(False),
+    ),
+    "the payment of an edit is charged again": (24, "overcharge", capture_amounts, "has_credit", returns(False)),
+}
+
+
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 9))])
+def test_the_properties_hold_in_random_histories(batch):
+    first = run_seed() * 1000 + batch * BATCH_SIZE
+    for seed in range(first, first + BATCH_SIZE):
+        history = "bundle " * (seed % 4 == 0) + generate(seed, edits=seed % 3 == 0, clerk=seed % 5 < 3)
+        if message := violation(history):
+            pytest.fail(f"{message}\nTrace it with: python -m tests.features.payments '{shrink(history)}'")
+
+
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_the_properties_hold_in_histories_that_once_failed(name):
+    run(REGRESSIONS[name])
+
+
+@pytest.mark.parametrize("options", ["", "unlink_reviews"])
+def test_an_approved_review_lets_the_order_finish(options):
+    scenario = run(f"manual {options}: submit; review; poll; approve; poll")
+    assert scenario.oracle.captures().total() == scenario.oracle.total
+
+
+def test_the_ledger_has_the_prepayment_of_an_order_held_before_its_authorization():
+    run("automatic: lag submit; lag poll; hold")
+    run("automatic unpaid: lag submit; hold; lag release; lag pay good; lag poll; hold")
+
+
+@pytest.mark.parametrize(
+    ("actions", "expected"),
+    [
+        ("refund 500; settle_refund failed; poll; stripe_refund 500", {"refund-1": 0}),
+        ("refund 500; settle_refund failed; stripe_refund 200", {"refund-1": 300}),
+        ("refund 500; settle_refund failed; stripe_refund 700", {"refund-1": 0, "shortfall-200": 200}),
+        ("stripe_refund; refund 500", {"refund-1": 0, "shortfall-4499": 4499}),
+        ("stripe_refund 200; poll; refund 500; settle_refund failed", {"refund-1": 500, "shortfall-200": 200}),
+        ("refund 500; settle_refund failed; stripe_refund 500; poll; settle_refund failed", {"refund-1": 500}),
+    ],
+)
+def test_a_later_refund_at_stripe_counts_toward_a_failed_refund(actions, expected):
+    items = order_problems.order_items(run(f"manual: submit; ship; {actions}").view)
+    assert {item.key: item.amount.amount for item in items} == expected
+    assert ("Retry" in items[0].action) == (expected["refund-1"] == 500)
+
+
+@pytest.mark.parametrize("checkout", ["automatic", "manual", "manual multicapture", "manual saved session", "stored"])
+def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
+    scenario = run(f"{checkout} split digital: submit; ship; stock pot; ship")
+    assert scenario.oracle.captures().total() == scenario.oracle.total
+    assert not order_problems.order_items(scenario.view)
+
+
+@pytest.mark.parametrize(
+    ("history", "kept"),
+    [
+        ("manual split: submit; ship; edit upgrade stored", 5799),
+        ("automatic: lag submit; edit add manual session; edit remove_last", 4999),
+        ("manual gift_card: submit; ship 1; edit add paid_by", 3799),
+        ("only_gift_card: submit; edit downgrade; edit add; edit add automatic", 0),
+        ("manual bundle: submit; ship 1; edit remove; edit upgrade stored", 5299),
+        ("stored steps: submit; edit add automatic; edit remove", 5100),
+    ],
+)
+def test_an_edited_order_pays_for_exactly_the_goods_kept(history, kept):
+    scenario = run(history)
+    assert {edit.status for edit in scenario.view.order.edits} == {"applied"}
+    assert (
+        sum(charge["amount_captured"] - charge["amount_refunded"] for charge in scenario.account.all("charge")) == kept
+    )
+
+
+@pytest.mark.parametrize("name", BUGS | EDIT_BUGS)
+@pytest.mark.slow
+def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
+    seed, expected, module, attribute, mutate = (BUGS | EDIT_BUGS)[name]
+    histories = (generate(number, edits=name in EDIT_BUGS) for number in range(seed, seed + 1000))
+    with monkeypatch.context() as patch:
+        patch.setattr(module, attribute, mutate(getattr(module, attribute)))
+        caught = next((history for history in histories if violation(history).startswith(expected)), "")
+    assert caught
+    run(caught)
+
+
+def test_retrying_a_rejected_refund_sends_nothing_after_a_refund_at_stripe():
+    scenario = run("manual: submit; ship; stripe_refund 4800; refund 500")
+    [dead] = scenario.store.runs()
+    context = steps.Context(
+        now=scenario.store.now(), policy=scenario.shop.policy, warehouses=(), stock=steps.StockBook({})
+    )
+    result = begin_refund(scenario.view, dead.key, context)
+    assert (result.request, result.changes) == (None, ())
+    assert "settle or withdraw" in result.failed
+
+
+@pytest.mark.parametrize("amount", [500, 1999])
+def test_a_refund_at_stripe_that_replaced_a_failed_refund_does_not_reduce_a_later_cancellation(amount):
+    replaced = f"refund {amount}; settle_refund failed; poll; stripe_refund {amount}; poll"
+    scenario = run(f"automatic split: submit; ship; {replaced}; cancel")
+    paid = [refund["amount"] for refund in scenario.account.all("refund") if refund["status"] != "failed"]
+    assert sorted(paid) == [amount, 3000]
+
+
+@pytest.mark.parametrize(
+    ("kind", "expected", "module", "attribute", "mutate"),
+    [
+        ("automatic", "release", capture_amounts, "unapplied_surcharges", returns(0)),
+        ("manual", "authorization", sync, "_edit_tokens", returns(())),
+    ],
+)
+def test_the_properties_catch_a_seeded_bug_in_a_refused_edit(kind, expected, module, attribute, mutate, monkeypatch):
+    run(history := f"manual: submit; edit add {kind} too_little")
+    monkeypatch.setattr(module, attribute, mutate(getattr(module, attribute)))
+    assert violation(history).startswith(expected)
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["appeal unseen", "appeal seen"])
+def test_a_dispute_that_is_won_and_then_lost_on_appeal_is_a_shortfall(poll):
+    scenario = run(f"manual: submit; ship; dispute; decide won; poll; appeal; {poll}; decide lost")
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["shortfall-4999"]
+
+
+@pytest.mark.parametrize("clerk", ["", "clerk"], ids=["settled after both failures", "settled in between"])
+@pytest.mark.parametrize("amount", [500, 4999])
+def test_a_clerk_pays_once_if_a_refund_and_its_replacement_at_stripe_both_fail(clerk, amount):
+    replaced = f"refund {amount}; settle_refund failed; poll; stripe_refund {amount}; poll"
+    scenario = run(f"manual clerk: submit; ship; {replaced}; {clerk}; settle_refund failed")
+    assert scenario.oracle.repaid.total() == amount
+
+
+def test_an_appeal_is_listed_although_its_dispute_was_dismissed():
+    scenario = run("manual: submit; ship; dispute; clerk; decide won; poll; appeal; poll", finish=False)
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["dispute-1-appeal-1"]
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["refund unseen", "refund seen"])
+@pytest.mark.parametrize(("amount", "refunded"), [(4999, []), (800, [4199])])
+def test_a_failed_refund_of_a_prevented_dispute_is_checked_and_not_paid_again(poll, amount, refunded):
+    scenario = run(f"automatic: submit; prevent listed {amount}; {poll}; settle_refund failed; poll")
+    items = order_problems.order_items(scenario.view)
+    assert [item.key for item in items if item.kind == "payment_check"] == ["dispute-1-refund"]
+    assert [item.amount.amount for item in items if item.kind == "money_owed"] == refunded
+
+
+@pytest.mark.parametrize("poll", ["", "poll"], ids=["refund unseen", "refund seen"])
+def test_a_failed_refund_at_stripe_is_owed_whenever_it_is_noticed(poll):
+    scenario = run(f"manual: submit; ship; stripe_refund 500; {poll}; settle_refund failed")
+    assert [item.key for item in order_problems.order_items(scenario.view)] == ["external_refund-500"]

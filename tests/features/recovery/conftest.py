@@ -1,0 +1,3 @@
+"""Fixtures for the restore tests."""
+
+from tests.kit.fixtures.recovery import open_shop, restore  # noqa: F401

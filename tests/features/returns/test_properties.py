@@ -1,0 +1,80 @@
+"""Test that the returns invariants hold for random command sequences, and that the sequences detect injected bugs."""
+
+from collections import Counter
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.application.commands import handler
+from orderwright.domain.payment import Payment
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.payments import refunds
+from orderwright.domain.process.returns import eligibility, restocking, settlement
+from orderwright.domain.returns import Return, Returns
+from orderwright.domain.values import by_line
+from tests.kit.plugins.seeds import run_seed
+from tests.kit.return_histories import violations
+
+BATCH_SIZE = 25
+
+
+def constant(value):
+    return lambda _original: lambda *_: value
+
+
+def all_requested(_original):
+    return lambda item: by_line(item.opened.units)
+
+
+def with_digital_goods(_original):
+    return lambda view: {number: parcel for number, parcel in view.fulfillments.items() if parcel.handed_over}
+
+
+def free_of_fees(original):
+    return lambda view, **options: original(view, **options | {"deduction": 0})
+
+
+def without_links(original):
+    return lambda target, requests: original(
+        target, [requests[0], *(replace(r, events=r.events[:1]) for r in requests[1:])]
+    )
+
+
+# The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
+BUGS = {
+    "earlier returns are forgotten": (7, "returned", eligibility, "_unreserved", lambda _: eligibility.shipped_units),
+    "digital units are returned": (4, "returned: line 2", eligibility, "shipped_parcels", with_digital_goods),
+    "units arrive repeatedly": (0, "returned", Return, "outstanding", all_requested),
+    "units are settled before they arrive": (1, "compensated", Return, "to_settle", all_requested),
+    "replaced units stay refundable": (3, "compensated", Returns, "replaced", constant(Counter())),
+    "refunded units are replaced": (5, "compensated", settlement, "_require_uncompensated", constant(None)),
+    "a replacement refunds itself": (28, "amount", OrderView, "paid_order_id", lambda _: lambda view: view.order_id),
+    "the fee is not withheld": (3, "amount", refunds, "approve_refund", free_of_fees),
+    "refunds exceed captures": (0, "K40", Payment, "refundable", constant(5000)),
+    "the stock is not updated": (0, "restocked", restocking, "on_stocks", constant(())),
+    "reconciliation sees missing stock": (0, "reconcile: restock", restocking, "on_stocks", constant(())),
+    "the link is not stored": (1, "replacement", handler, "append", without_links),
+    "reconciliation sees a missing link": (1, "reconcile: replacement", handler, "append", without_links),
+}
+
+
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 8))])
+def test_the_properties_hold_in_random_histories(batch, capsys):
+    first = run_seed() * 1000 + batch * BATCH_SIZE
+    for seed in range(first, first + BATCH_SIZE):
+        capsys.readouterr()  # keeps only the commands of the failing history
+        assert violations(seed) == [], f"seed {seed}"
+
+
+@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.slow
+def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
+    first, expected, owner, attribute, mutate = BUGS[name]
+    with monkeypatch.context() as patch:
+        patch.setattr(owner, attribute, mutate(getattr(owner, attribute)))
+        caught = next(
+            s
+            for s in range(first, first + 200)
+            if any(v.removeprefix("K42 ").startswith(expected) for v in violations(s))
+        )
+    assert violations(caught) == []

@@ -1,0 +1,276 @@
+"""Test that orders and their changes come in from a connected shop."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from orderwright.commands import CancelOrder, ChangeAddress, ReleaseOrder
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Address
+from orderwright.imports import from_woocommerce
+from tests.kit.shop.connected import STAFF
+
+only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+only_shopify = pytest.mark.parametrize("platform", ["shopify"])
+
+
+def test_the_first_connection_needs_a_start_date_and_ships_no_history(connect):
+    shop = connect(start=False)
+    fake, old = shop.fake, shop.fake.checkout({"CUP": 1})
+    shop.advance(3600)
+    start, shipped = fake.now - timedelta(seconds=5), fake.checkout({"CUP": 1})
+    fake.ship(shipped)
+    unpaid, new = fake.checkout({"TEA": 1}, paid=False), fake.checkout({"TEA": 2})
+    shop.advance(60)
+    with pytest.raises(CommandRefused, match="--since DATE --dry-run"):
+        shop.sync()
+
+    preview = shop.preview(start)
+    assert shop.sql("SELECT name FROM shops UNION SELECT name FROM subscriptions") == []
+    assert sorted(entry for entry in preview if entry.action != "stock") == sorted(shop.sync(since=start))
+    assert [bool(shop.id(order)) for order in (old, shipped, unpaid, new)] == [False, False, False, True]
+    assert shop.problems() == []
+
+    fake.change_address(old, "Torstraße 2")
+    fake.pay(unpaid)
+    shop.sync()
+    assert shop.id(unpaid)
+    assert "older than the start date" in shop.problems(old)[0]
+    shop.sync(since=shop.start)
+    assert shop.id(old)
+    assert shop.problems() == []
+
+
+def test_changes_become_commands_and_leave_the_operators_changes_alone(connect):
+    shop = connect(settings=STAFF)
+    fake, order = shop.fake, shop.order({"CUP": 4, "TEA": 2})
+    shop.execute(CancelOrder, order, lines={1: 1})
+    shop.execute(
+        ChangeAddress,
+        order,
+        address=Address(name="A", street="Depot 1", city="Berlin", country="DE", postal_code="10119"),
+    )
+    fake.refund(order, {"TEA": 1})
+    shop.settle()
+    assert (shop.unshipped(order), shop.street(order)) == ({"CUP": 3, "TEA": 1}, "Depot 1")
+    assert shop.problems(order)[0].startswith("EUR 9.95 is owed")
+
+    fake.refund(order, {"CUP": 1})  # the unit that the operator cancelled
+    fake.change_address(order, "Torstraße 7")
+    shop.settle()
+    assert (shop.unshipped(order), shop.street(order), shop.problems()) == ({"CUP": 3, "TEA": 1}, "Torstraße 7", [])
+
+    fake.hold(order)
+    shop.settle()
+    assert "the order is on hold in the shop" in shop.problems(order)[0]
+    fake.hold(order, held=False)
+    shop.advance(60)
+    shop.settle()
+    assert shop.problems() == []
+
+    fake.cancel(order)
+    shop.settle()
+    assert shop.view(order).order.closed == "cancelled"
+    assert shop.emails() == []
+
+
+def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connect, platform):
+    shop = connect(settings=STAFF)
+    fake, swapped, raised = shop.fake, shop.order({"CUP": 2}), shop.order({"CUP": 1})
+    fake.set_quantity(swapped, "TEA", 1)
+    fake.set_quantity(swapped, "CUP", 1)
+    fake.set_quantity(raised, "CUP", 3)
+    shop.settle()
+    assert shop.unshipped(swapped) == {"CUP": 1, "TEA": 1}
+    assert shop.problems(swapped)[0].startswith("EUR 4.96 is owed")
+    assert shop.unshipped(raised) == {"CUP": 1}
+    assert shop.view(raised).order.holds
+    if platform == "woocommerce":
+        assert "(CUP from 1 to 3), but the shop does not show that the customer has paid" in shop.problems(raised)[0]
+        assert any("Do not refund in the shop the EUR 4.96" in item.action for item in shop.items(swapped))
+        shop.execute(ReleaseOrder, raised, name="shop-1")
+        assert shop.problems(raised) == []
+        shop.work()
+        shop.ship(raised)
+        shop.settle()
+        assert (fake.state(raised), "still expects 2 x CUP" in shop.problems(raised)[0]) == ("open", True)
+    else:
+        fake.pay(raised)
+        shop.settle()
+        assert (shop.unshipped(raised), shop.problems(raised)) == ({"CUP": 3}, [])
+
+
+def test_a_refund_before_the_import_reduces_what_ships(connect):
+    shop = connect()
+    order = shop.fake.checkout({"CUP": 3})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    assert (shop.shipped(order), shop.fake.state(order), shop.problems()) == ({"CUP": 2}, "completed", [])
+    assert shop.view(order).process.shop.unexplained_refunds() == 0
+
+
+def test_a_refund_that_names_no_goods_holds_the_order(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order()
+    shop.fake.refund(order, amount=499)
+    shop.settle()
+    assert shop.problems() == ["EUR 4.99 was refunded in the shop, but the refund does not say for which goods"]
+    assert shop.view(order).order.holds
+
+
+def test_a_shipment_in_the_shop_ships_a_staff_parcel_and_holds_any_other_order(connect):
+    shop = connect(settings=STAFF)
+    fake, packed = shop.fake, shop.order({"CUP": 2})
+    fake.add_product("JUG", stock=5)
+    backordered, unread = shop.order({"JUG": 1}), fake.checkout({"TEA": 1})
+    for order in (packed, backordered, unread):
+        fake.ship(order, f"DHL{order}")
+    shop.settle()
+    assert shop.view(packed).fulfillments[1].tracking == f"DHL{packed}"
+    assert (shop.shipped(packed), shop.problems(packed), fake.reports(packed)) == ({"CUP": 2}, [], [])
+    for order in (backordered, unread):
+        assert shop.view(order).order.holds
+        assert any("a shipment that matches no parcel" in problem for problem in shop.problems(order))
+
+
+def test_a_change_that_comes_too_late_is_listed(connect):
+    shop = connect(settings=STAFF)
+    cancelled, reduced, moved = orders = [shop.order({"CUP": 2}) for _ in range(3)]
+    for order in orders:
+        shop.ship(order)
+    shop.fake.cancel(cancelled)
+    shop.fake.set_quantity(reduced, "CUP", 1)
+    shop.fake.change_address(moved, "Torstraße 9")
+    shop.settle()
+    assert shop.problems(cancelled) == ["Parcel 1 has shipped, but the order is cancelled in the shop"]
+    assert (shop.fake.state(cancelled), shop.fake.reports(cancelled)) == ("ended", [])
+    assert any("2 x CUP had already shipped" in problem for problem in shop.problems(reduced))
+    assert shop.problems(moved) == ["The address changed in the shop, but parcels had already shipped"]
+
+
+@only_woocommerce
+def test_a_trashed_order_is_cancelled_and_its_return_from_the_trash_is_listed(connect):
+    shop = connect(settings=STAFF)
+    order, deleted = shop.order(), shop.order()
+    shop.fake.delete(order)
+    del shop.fake.orders[int(deleted)]
+    shop.advance(90_000)
+    shop.settle()
+    assert shop.view(order).order.closed == "cancelled"
+    assert shop.view(deleted).order.holds
+    assert "The shop no longer has this order" in shop.problems(deleted)[0]
+    shop.fake.set_status(order, "processing")
+    shop.settle()
+    assert "The order is no longer trashed in the shop, but it stays cancelled here" in str(shop.problems(order))
+    assert all("First resolve" in item.action for item in shop.items(order) if item.kind == "money_owed")
+
+
+@only_woocommerce
+def test_an_invalid_order_blocks_no_other_and_comes_in_once_corrected(connect):
+    shop = connect()
+    fake, product = shop.fake, shop.fake.add_product("JUG", stock=5)
+    no_sku, no_street = fake.checkout({"JUG": 1}), fake.checkout({"CUP": 1}, street="")
+    fake.products[product]["sku"] = ""
+    good = shop.order()
+    assert shop.shipped(good)
+    assert "lines[0].sku is missing" in shop.problems(no_sku)[0]
+    assert shop.problems(no_street) == [
+        f"Order {no_street} of the shop main cannot be imported: ship_to.street is missing or invalid"
+    ]
+
+    shop.pipeline.receive_stock("JUG", 1)
+    fake.products[product]["sku"] = "JUG"  # this does not modify the order
+    fake.change_address(no_street, "Torstraße 1")
+    shop.advance(30)
+    shop.settle()
+    assert (shop.shipped(no_sku), shop.shipped(no_street), shop.problems()) == ({"JUG": 1}, {"CUP": 1}, [])
+
+
+@only_woocommerce
+def test_an_order_that_the_shop_cannot_serve_blocks_no_other(connect):
+    shop = connect()
+    bad, good = (shop.fake.checkout({"CUP": 1}) for _ in range(2))
+    shop.fake.fault = lambda request: "refuse" if f"include={bad}" in request.target else ""
+    for _ in range(3):
+        shop.sync()
+        shop.advance(100)
+    assert shop.id(good)
+    assert "is not synchronized" in shop.problems(bad)[0]
+
+
+@only_woocommerce
+@pytest.mark.parametrize("has_line_ids", [True, False])
+def test_an_order_from_a_file_is_recognized_under_its_own_id(connect, has_line_ids):
+    shop = connect(start=False, settings=STAFF, id_prefix="de-")
+    order = shop.fake.checkout({"CUP": 2, "TEA": 1})
+    document = from_woocommerce(json.dumps(shop.fake.orders[int(order)])).order
+    for line in () if has_line_ids else document["lines"]:
+        del line["line_id"]
+    shop.pipeline.client.submit(document)
+    shop.fake.refund(order, {"CUP": 1})
+    shop.advance(3600)
+    shop.sync(since=shop.fake.now)
+    shop.work()
+    tracking = shop.ship(order)
+    shop.settle()
+    assert shop.id(order) == order
+    assert shop.fake.reports(order) == [(tracking, {"CUP": 1, "TEA": 1})]
+    assert shop.sql("SELECT count(*) FROM events WHERE type = 'OrderPlaced'") == [(1,)]
+
+
+@only_woocommerce
+def test_an_id_that_a_restored_shop_uses_again_is_not_taken_for_an_edit(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.advance(600)
+    other = shop.fake.checkout({"TEA": 1}, street="Gartenweg 3")
+    shop.fake.orders[int(order)] = shop.fake.orders.pop(int(other)) | {"id": int(order)}
+    shop.settle()
+    assert (shop.unshipped(order), shop.street(order)) == ({"CUP": 2}, "Torstraße 1")
+    assert shop.view(order).order.holds
+    assert any("the shop may have been restored" in problem for problem in shop.problems(order))
+
+
+@only_shopify
+def test_an_order_comes_in_although_routing_and_the_search_index_lag(connect):
+    shop = connect()
+    shop.fake.routing_delay_s, shop.fake.index_lag_s = 200, 90
+    order = shop.fake.checkout({"CUP": 1})
+    for _ in range(8):
+        shop.advance(40)
+        shop.sync()
+    assert shop.id(order)
+
+
+def test_a_second_change_within_the_same_second_is_read(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order()
+    shop.fake.change_address(order, "Torstraße 5")
+    shop.advance(30)
+    shop.sync()
+    assert shop.street(order) == "Torstraße 5"
+    before = shop.fake.request_count
+    assert shop.sync() == []
+    assert shop.fake.request_count - before <= 2, "only the listing"
+
+
+def test_a_restored_database_reads_what_it_lost_and_ships_nothing_twice(connect):
+    shop = connect(settings=STAFF)
+    fake, shipped, cancelled = shop.fake, shop.order({"CUP": 2}), shop.order({"TEA": 1})
+    shop.advance(3600)
+    shop.sync()
+    backup = shop.back_up()
+    tracking, lost, lost_and_shipped = shop.ship(shipped), shop.order({"TEA": 2}), shop.order({"CUP": 1})
+    shop.ship(lost_and_shipped)
+    fake.cancel(cancelled)
+    shop.settle()
+    shop.advance(7200)
+    shop.sync()
+
+    shop.restore(backup)
+    shop.settle()
+    assert (shop.shipped(shipped), fake.reports(shipped)) == ({"CUP": 2}, [(tracking, {"CUP": 2})])
+    assert (shop.unshipped(cancelled), shop.unshipped(lost)) == ({}, {"TEA": 2})
+    assert shop.view(lost_and_shipped).order.holds
+    assert len(shop.problems(lost_and_shipped)) == 1

@@ -1,0 +1,193 @@
+"""Operator actions on failed jobs: retry, discard, restore, resolve and dry run."""
+
+import pytest
+
+from orderwright.application.dead_letters import DeadLetterManager, Outcome
+from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
+from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.ports.dead_letters import DeadLetterState, Filter
+from orderwright.domain import outside
+from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
+from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried
+from tests.integration.application.dead_letters.conftest import ADA, find_one
+from tests.kit.shop.shop import PostgresShop, drive
+
+
+def dead_order(shop: PostgresShop, request: type = outside.AssessRisk, error: Exception | None = None) -> None:
+    """Place an order and fail this request until its run becomes a dead letter."""
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1")
+    worker = shop.worker()
+    shop.world.faults[request] = [error or Poison("nonsense")] * 9
+    shop.wake(worker, "o1")
+    drive(shop, lambda: bool(shop.store.dead_letters()))
+    shop.world.faults[request] = []
+
+
+def events(shop: PostgresShop, kind: type) -> list[tuple[str, str, str]]:
+    matching = [recorded for recorded in shop.store.read_orders(["o1"]) if isinstance(recorded.event, kind)]
+    return [(recorded.event.step.value, recorded.event.by, recorded.event.note) for recorded in matching]
+
+
+def test_order_completes_after_a_retry(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    dead_letter = find_one(manager)
+    assert manager.retry([dead_letter.id], ADA) == [
+        Outcome(letter=dead_letter.id, done=True, message="o1/risk/0/1 is due again")
+    ]
+    assert events(shop, StepRetried) == [("risk", "ada", "the gateway is back")]
+    drive(shop, lambda: shop.closed("o1"))
+    assert manager.get(dead_letter.id).state is DeadLetterState.RETRIED
+    assert manager.get(dead_letter.id).noted_by == "ada"
+
+
+def test_second_failure_reopens_the_same_dead_letter(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    shop.world.faults[outside.AssessRisk] = [Poison("still nonsense")]
+    manager.retry([find_one(manager).id], ADA)
+    drive(shop, lambda: find_one(manager, "state=any").deaths == 2)
+    dead_letter = find_one(manager)
+    assert (dead_letter.state, dead_letter.reason) == (DeadLetterState.OPEN, "Poison: still nonsense")
+
+
+def test_retry_recreates_a_missing_job_row(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    shop.store.sql("DELETE FROM step_runs")
+    assert manager.retry([find_one(manager).id], ADA)[0].done
+    drive(shop, lambda: shop.closed("o1"))
+
+
+def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    dead_letter = find_one(manager)
+    shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
+    drive(shop, lambda: shop.closed("o1"))
+    assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
+    assert manager.retry([dead_letter.id], ADA)[0].message == "the dead letter is no longer open: obsolete"
+    shop.store.sql("UPDATE dead_letters SET state = 'open'")  # as if its row had been lost before the cancellation
+    assert "no longer needs this step" in manager.retry([dead_letter.id], ADA)[0].message
+    assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
+    assert events(shop, StepRetried) == []
+
+
+def test_a_discarded_job_waits_until_it_is_restored(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    dead_letter = find_one(manager)
+    assert manager.discard([dead_letter.id], ADA)[0].done
+    assert "no longer open: discarded by ada" in manager.retry([dead_letter.id], ADA)[0].message
+    assert manager.restore([dead_letter.id], Operator(by="bob", reason="not so fast"))[0].done
+    assert not manager.restore([dead_letter.id], ADA)[0].done
+    assert events(shop, StepDiscarded) == [("risk", "ada", "the gateway is back")]
+    assert events(shop, StepRestored) == [("risk", "bob", "not so fast")]
+    assert [row.state for row in shop.store.runs()] == ["dead"]
+    assert manager.retry([dead_letter.id], ADA)[0].done
+    drive(shop, lambda: shop.closed("o1"))
+
+
+def test_job_queue_rebuild_skips_discarded_jobs(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    manager.discard([find_one(manager).id], ADA)
+    shop.store.sql("DELETE FROM step_runs")
+    assert rebuild_job_queue(shop.store, shop.policy) == RebuildResult(orders=1, wanted=0, missing=0)
+    manager.restore([find_one(manager, "state=discarded").id], ADA)
+    manager.retry([find_one(manager).id], ADA)
+    drive(shop, lambda: shop.closed("o1"))
+
+
+def test_a_job_of_an_order_that_does_not_exist_can_only_be_discarded(
+    shop: PostgresShop, manager: DeadLetterManager
+) -> None:
+    shop.store.sql(
+        "INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at)"
+        " VALUES ('nobody', 'risk', 0, 1, 'ready', now(), now())"
+    )
+    worker = shop.worker()
+    shop.wake(worker, "nobody")
+    drive(shop, lambda: bool(shop.store.dead_letters()))
+    dead_letter = find_one(manager, "order=nobody reason~'no such order'")
+    assert "can only be discarded" in manager.retry([dead_letter.id], ADA)[0].message
+    assert manager.discard([dead_letter.id], ADA)[0].done
+    assert shop.store.read_orders(["nobody"]) == []
+    assert [type(recorded.event).__name__ for recorded in manager.history(dead_letter)] == ["MessageDiscarded"]
+    shop.place("nobody")
+    assert shop.view("nobody").order.placed is not None
+
+
+@pytest.mark.parametrize("reason", ["", "  ", "a\nb", "x" * 1_001, "paid with 4111 1111 1111 1111"])
+def test_decision_requires_a_valid_reason(shop: PostgresShop, manager: DeadLetterManager, reason: str) -> None:
+    dead_order(shop)
+    with pytest.raises(CommandRefused, match="reason"):
+        manager.discard([find_one(manager).id], Operator(by="ada", reason=reason))
+    assert find_one(manager).state is DeadLetterState.OPEN
+
+
+def test_unknown_dead_letter_id_is_reported(manager: DeadLetterManager) -> None:
+    assert manager.retry([99], ADA) == [Outcome(letter=99, done=False, message="there is no such dead letter")]
+    with pytest.raises(CommandRefused, match="no dead letter 99"):
+        manager.get(99)
+
+
+def test_capture_with_unknown_outcome_is_explained_and_resolved(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
+    dead_letter = find_one(manager, "step=capture cause=OutcomeUnknown")
+    advice = manager.advice(dead_letter)
+    for fragment in ("the customer was charged", "was not charged", "--happened", "--did-not-happen", "dlq retry"):
+        assert fragment in advice
+    [dry_run] = manager.dry_run([dead_letter.id])
+    assert (dry_run.would_run, dry_run.inquires_first) == (True, True)
+    assert dry_run.key
+    assert "CapturePayment(" in dry_run.request
+    assert "reference" in manager.resolve(dead_letter.id, True, "", ADA).message
+    assert manager.resolve(dead_letter.id, True, "ch_1", ADA).done
+    assert manager.get(dead_letter.id).state is DeadLetterState.CONCLUDED
+    assert events(shop, StepDiscarded) == [("capture", "ada", "the gateway is back")]
+    drive(shop, lambda: shop.closed("o1"))
+    assert shop.view("o1").payment.captured_total() == sum(
+        item.amount for item in shop.view("o1").payment.captured.values()
+    )
+
+
+def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
+    shop: PostgresShop, manager: DeadLetterManager
+) -> None:
+    dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
+    dead_letter = find_one(manager)
+    assert manager.resolve(dead_letter.id, False, "", ADA).done
+    drive(shop, lambda: shop.closed("o1"))
+    keys = {getattr(request, "key", "") for request, _ in shop.world.requests(outside.CapturePayment)}
+    assert len(keys) > 1
+
+
+def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    dead_order(shop)
+    before = shop.event_types("o1"), shop.store.runs()
+    [dry_run] = manager.dry_run([find_one(manager).id])
+    assert (dry_run.would_run, dry_run.inquires_first, dry_run.wants) == (True, False, ("risk 0/1",))
+    assert dry_run.outlook == "would make the request AssessRisk"
+    assert "customer" not in dry_run.request
+    assert (shop.event_types("o1"), shop.store.runs()) == before
+    assert find_one(manager).state is DeadLetterState.OPEN
+
+
+def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresShop, manager: DeadLetterManager) -> None:
+    shop.place("o1", "o2")
+    shop.world.faults[outside.AssessRisk] = [Poison("nonsense")] * 2
+    shop.wake(shop.worker(), "o1", "o2")
+    drive(shop, lambda: len(shop.store.dead_letters()) == 2)
+    ids = {dead_letter.run.order_id: dead_letter.id for dead_letter in manager.page(Filter(())) if dead_letter.run}
+    shop.store.sql(
+        "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-o2', 2, 'New', 1, '{}', '{}')"
+    )
+    why = (
+        "the dead letter's order cannot be read: event type 'New' (schema 1) is unknown to this version of Orderwright"
+    )
+    assert {item.letter: item.would_run for item in manager.dry_run(list(ids.values()))} == {
+        ids["o1"]: True,
+        ids["o2"]: False,
+    }
+    assert manager.advice(manager.get(ids["o2"])) == why
+    outcomes = {item.letter: item for item in manager.retry(list(ids.values()), ADA)}
+    assert (outcomes[ids["o1"]].done, outcomes[ids["o2"]].message) == (True, why)
+    assert manager.get(ids["o2"]).state is DeadLetterState.OPEN

@@ -1,0 +1,96 @@
+"""Run the procedures of the manual's page on personal data."""
+
+import json
+import re
+import secrets
+from pathlib import Path
+
+import pytest
+from psycopg.conninfo import make_conninfo
+
+from tests.integration.application.privacy.test_encrypt_legacy_data import DOWNGRADE_TO_SCHEMA_1
+from tests.kit.docs.page import Page
+
+pytestmark = pytest.mark.slow
+
+PAGE = Page("docs/operations/personal-data.md")
+
+
+@pytest.fixture
+def follow(site, monkeypatch, tmp_path):
+    """Return a function that runs the commands of a section, with optional replacements in their text."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(title, *replacements):
+        script = "".join(PAGE.shell_blocks_under(title))
+        for old, new in replacements:
+            script = script.replace(old, new)
+        for line in script.splitlines():
+            program, _, arguments = line.partition(" #")[0].partition(" ")
+            if program == "export":
+                monkeypatch.setenv(*arguments.split("="))
+            elif program == "unset":
+                monkeypatch.delenv(arguments)
+            else:
+                command, _, file = arguments.partition(" > ")
+                output = site.run(command).stdout
+                if file:
+                    Path(file).write_text(output)
+
+    return run
+
+
+@pytest.fixture
+def roles(site):
+    prefix = f"ow_{secrets.token_hex(4)}_"
+    names = [prefix + kind for kind in ("writer", "projector", "reader", "keys")]
+    database = site.database
+    site.sql(";".join(f"CREATE ROLE {name} LOGIN PASSWORD '{name}'" for name in names))
+    yield prefix
+    site.restore(database)
+    site.sql(f"DROP OWNED BY {', '.join(names)} CASCADE; DROP ROLE {', '.join(names)}")
+
+
+def test_export_and_erasure_work_with_a_rotated_master_key_and_a_keys_role(site, follow, roles, monkeypatch):
+    guests = [site.order("WEB-1001"), site.order("ADA", email="ada@example.org"), site.order("EARLIER")]
+    site.deliver(site.order("C", customer_id="c-77"), site.order("KEPT"), *guests)
+    damaged = site.reject('{"customer_id": "c-77"')
+    site.erase("--order EARLIER")
+    follow("Master key")
+    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY_FILE", "master_key")
+    site.run("customers export c-77", code=3)
+    monkeypatch.setenv("ORDERWRIGHT_MASTER_KEY_FILE", "new_master_key")
+
+    writer, keys = (
+        make_conninfo(site.database, user=roles + kind, password=roles + kind) for kind in ("writer", "keys")
+    )
+    Path("keys_url").write_text(keys)
+    follow("Restrict access to customer keys", (" ow_", f" {roles}"))
+    site.restore(writer)
+    follow("GDPR access requests", ("--dead-letter 12", f"--dead-letter {damaged}"))
+    export = json.loads(Path("c-77.json").read_text())
+    assert (len(export["orders"]), len(export["messages_that_were_never_orders"])) == (1, 1)
+    follow("GDPR erasure")
+    follow("Remove stale email links")
+    assert site.readable_orders() == {"KEPT"}
+    monkeypatch.delenv("ORDERWRIGHT_KEYS_URL_FILE")
+    assert "cannot access the customer keys" in site.run("customers export c-77", code=3).stderr
+
+
+def test_orders_of_the_first_release_are_erased_after_their_encryption_also_after_a_restore(site, follow):
+    site.deliver(site.order("OLD", customer_id="c-77"), encrypted=False)
+    site.sql(f"SET session_replication_role = replica; {DOWNGRADE_TO_SCHEMA_1}")
+    backup = site.backup()
+    follow("Encrypt existing orders")
+    site.erase("c-77")
+    assert site.readable_orders() == set()
+    site.restore(backup)
+    assert "run `orderwright customers encrypt`" in site.erase("--again", code=4)
+    follow("Encrypt existing orders")
+    site.erase("--again")
+    assert site.readable_orders() == set()
+
+
+def test_every_section_with_commands_is_run_here():
+    sections = [section.partition("\n")[0] for section in PAGE.text.split("\n## ") if "```" in section]
+    assert set(sections) == set(re.findall(r'follow\("([^"]+)"', Path(__file__).read_text()))

@@ -1,0 +1,111 @@
+"""Test that shipping label files from the simulated carrier are stored in PostgreSQL and can be retrieved."""
+
+from base64 import b64decode
+from xml.etree import ElementTree as ET
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
+from orderwright.application.settings.startup_settings import load
+from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
+from orderwright.domain.errors import CommandRefused, StoreUnavailable
+from orderwright.domain.outside import BuyLabel
+from orderwright.domain.personal import CustomerIdentity, Person
+from orderwright.domain.process import Policy
+from orderwright.domain.values import Address
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
+from tests.kit.examples import an_order
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive, order_placed_request
+
+NAME = "Test <Customer> & Söhne"
+PERSON = Person(ship_to=Address(name=NAME, street="1 Test Street", city="Berlin", country="DE"), customer_id="c1")
+
+
+@pytest.fixture
+def labels(shop):
+    keys, files = EnvelopeKeyStore(shop.store.person_keys, MasterKeys([])), shop.store.label_files(90)
+    shop.world._outside = DecryptingGateway(shop.world.services.gateways(), keys, files)
+    shop.world.services.behave(sample_labels=True)
+    shop.worker(policy=Policy(sender="person"))
+    shop.receive()
+    shop.receive("pot")
+    [key] = keys.get_or_create_keys([CustomerIdentity(customer_id="c1")])
+    placed = replace(an_order(), customer=key.owner, person=key.encrypt_person(PERSON))
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
+    return LabelDocuments(shop.store, files, keys)
+
+
+def buy(shop):
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
+
+
+def text_of(document):
+    return list(ET.fromstring(document.content).itertext())
+
+
+def test_a_label_is_stored_encrypted_and_erased_with_the_customer(shop, labels):
+    buy(shop)
+    assert {NAME, shop.view("o1").fulfillments[1].tracking} <= set(text_of(labels.of_parcel("o1", 1)))
+    stored = labels.files.get("o1+1:label:1")
+    assert b"Test Street" not in stored.ciphertext
+    table = shop.store.person_keys
+    table.destroy([stored.owner])
+    with pytest.raises(CommandRefused, match="erased"):
+        LabelDocuments(labels.store, labels.files, EnvelopeKeyStore(table, MasterKeys([]))).of_parcel("o1", 1)
+
+
+def test_a_file_that_could_not_be_stored_is_fetched_again_without_a_second_purchase(shop, labels):
+    def fail_once(*_):
+        del labels.files.add
+        raise StoreUnavailable("down")
+
+    labels.files.add = fail_once
+    buy(shop)
+    assert NAME in text_of(labels.of_parcel("o1", 1))
+    assert [inquired for _, inquired in shop.world.requests(BuyLabel)] == [False, True]
+    assert shop.world.services.summary()["counts"]["labels"] == 1
+
+
+def test_the_label_of_a_cancelled_parcel_is_not_printed(shop, labels):
+    buy(shop)
+    shop.handler.execute(CancelOrder("o1", reason="customer"), actor="test")
+    drive(shop, lambda: shop.closed("o1"))
+    with pytest.raises(CommandRefused, match="cancelled"):
+        labels.of_parcel("o1", 1)
+
+
+def test_a_return_label_has_the_customer_as_its_sender(shop, labels):
+    buy(shop)
+    [(request, _)] = shop.world.requests(BuyLabel)
+    request = replace(request, key="o1:return-label:1", is_return=True)
+    shop.world.call(request, inquire_first=False, before_acting=lambda: None)
+    assert text_of(labels.by_key(request.key))[1:3] == ["FROM", NAME]
+
+
+def test_storing_a_file_deletes_expired_ones(shop):
+    files, label = shop.store.label_files(90), EncryptedLabel("owner", "image/png", b"data")
+    for key in ("expired", "kept", "new"):
+        shop.store.sql("UPDATE label_documents SET stored_at = stored_at - interval '50 days'")
+        files.add(key, label)
+    assert [files.get(key) for key in ("expired", "kept", "new")] == [None, label, label]
+
+
+def test_a_customer_export_includes_shipping_and_return_labels(shop, labels, database):
+    buy(shop)
+    for command in (ShipParcel("o1"), CreateReturn("o1", label=True)):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: "ReturnLabelPurchased" in shop.event_types("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    values = {"database_url": database, "broker_url": "memory://", "accept_data_loss": True}
+    customer = CustomerMatch(owners=(shop.view("o1").order.placed.person.owner,), identifiers=("c1",))
+    with Runtime(load(values, environment={})[0]) as runtime:
+        [order] = runtime.customers.export().document(customer)[0]["orders"]
+    expected = {labels.of_parcel("o1", 1).content, labels.of_return("o1", 1).content}
+    assert {b64decode(file["content"]) for file in order["label_files"]} == expected

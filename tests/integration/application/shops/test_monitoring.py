@@ -1,0 +1,102 @@
+"""Operators see a shop's lag and failures in `doctor`, the alert emails, the dashboard and the metrics."""
+
+import re
+
+import pytest
+from werkzeug.test import Client
+
+from orderwright.application.breakers.model import State
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.errors import BreakerOpen, OrderwrightError
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.bootstrap.web import metrics_application
+from orderwright.entrypoints.web.dashboard import application
+from orderwright.workers.alerts.scanner import select_alerts
+from tests.kit.web.browser import Browser
+
+
+@pytest.fixture
+def platform():
+    return "woocommerce"
+
+
+def advice(shop, runtime=None):
+    """Return the shop's alert as text, which is empty if `doctor` is satisfied."""
+    requests = shop.fake.request_count
+    (finding,) = health_checks(runtime or shop.runtime).shops()
+    assert (finding.check, shop.fake.request_count) == ("shop:main", requests)
+    return "".join(f"{alert.why}: {alert.fix}" for alert in select_alerts([finding]).values())
+
+
+def metrics(shop):
+    text = Client(metrics_application(shop.runtime)).get("/").text
+    return {name: float(value) for name, value in re.findall(r'orderwright_shop_(\w+)\{shop="main"\} (.+)', text)}
+
+
+def page(shop, path):
+    dashboard = application(shop.runtime)
+    response = Browser(dashboard).open_startup_link(dashboard).get(path)
+    assert response.status_code == 200
+    return response.text
+
+
+def test_each_problem_of_a_shop_is_reported_with_its_fix_until_it_ends(connect):
+    shop = connect(start=False, publish_stock=True)
+    assert "shops sync main --since DATE" in advice(shop)
+    assert "has no start date" in page(shop, "/pipeline")
+    shop.sync(since=shop.start, stock=False)
+    assert "stock has not been published yet" in advice(shop)
+    shop.sync()
+    assert not advice(shop)
+    assert "up to date" in page(shop, "/pipeline")
+
+    shop.sql("UPDATE shops SET listed_at = now() - interval '1 hour', stock_published_at = now() - interval '2 hours'")
+    shop.runtime.storage.store().shops.wake("main", shop.fake.checkout({"CUP": 1}))
+    assert re.search("1 h behind, with 1 order.*published 2 h ago.*`orderwright shop-sync` is running", advice(shop))
+    assert "Nothing needs attention" not in page(shop, "/pipeline")
+    expected = {"lag_seconds": 3600, "backlog_orders": 1, "problem_orders": 0, "failing": 0}
+    assert metrics(shop) == pytest.approx(expected, rel=0.01)
+
+    shop.fake.fault = lambda _request: "refuse"
+    with pytest.raises(OrderwrightError):
+        shop.sync()
+    assert re.search("^the last pass failed: .*503.*shops check main", advice(shop))
+    assert metrics(shop)["failing"] == 1
+    shop.fake.fault = lambda request: "refuse" if "/products" in request.target else ""
+    shop.sync()
+    assert re.search("^cannot read the shop's stock.*shops check main", advice(shop))
+    assert metrics(shop)["failing"] == 1
+    shop.fake.fault = lambda _request: ""
+    shop.sync()
+    assert (advice(shop), metrics(shop)["failing"]) == ("", 0)
+
+    with Runtime(load({"database_url": shop.url, "broker_url": "memory://"})[0]) as without_shop:
+        assert "shops disconnect main" in advice(shop, without_shop)
+
+
+def test_a_breaker_that_is_forced_open_pauses_the_connection(connect):
+    shop = connect(start=False)
+    shop.runtime.breakers.control().force("shop:main", State.OPEN, duration=None, who="operator", why="maintenance")
+    requests = shop.fake.request_count
+    with pytest.raises(BreakerOpen):
+        shop.sync(since=shop.start)
+    assert shop.fake.request_count == requests
+
+
+def test_an_open_breaker_and_an_order_that_was_not_imported_need_attention(connect):
+    shop = connect()
+    shop.fake.add_product("", stock=5)
+    shop.order({"": 1})
+    assert metrics(shop)["problem_orders"] == 1
+    assert "cannot be imported" in page(shop, "/attention?kind=shop_sync")
+    assert "kind=shop_sync" in page(shop, "/pipeline")
+
+    control = shop.runtime.breakers.control()
+    control.force("shop:main", State.OPEN, duration=None, who="operator", why="maintenance")
+    assert "breaker shop:main" in advice(shop)
+    control.force("shop:main", None, duration=None, who="operator", why="done")
+    alerts = select_alerts(health_checks(shop.runtime).attention())
+    assert alerts.keys() == {"breaker shop:main", "shop orders"}
+    assert re.fullmatch("Check the shop main; .*orderwright shops check main", alerts["breaker shop:main"].fix)
+    assert "jobs" not in alerts["breaker shop:main"].why

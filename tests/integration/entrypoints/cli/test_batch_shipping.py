@@ -1,0 +1,171 @@
+"""`orderwright parcels shipped` with several orders or a file."""
+
+import pytest
+from typer.testing import CliRunner
+
+from orderwright.application.orders.commands import CancelOrder, HoldOrder
+from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
+from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.commands import DismissItem
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import HoldReason
+from orderwright.domain.process import Policy
+from orderwright.entrypoints.cli.registry import app
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive
+
+
+def place(shop, *order_ids):
+    shop.policy = Policy(sender="person")
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place(*order_ids)
+    shop.worker()
+    await_pick_list(shop, 1, *order_ids)
+
+
+def await_pick_list(shop, number, *order_ids):
+    def is_listed(order_id):
+        parcel = shop.view(order_id).fulfillments.get(number)
+        return (
+            parcel is not None and parcel.picking and not parcel.outdated and not shop.view(order_id).order.cancelling
+        )
+
+    drive(shop, lambda: all(map(is_listed, order_ids)), wake_ready_jobs=True)
+
+
+def label(shop, order_id, number=1):
+    return shop.view(order_id).fulfillments[number].tracking
+
+
+@pytest.fixture
+def run(database):
+    def run(*arguments):
+        result = CliRunner().invoke(app, ["parcels", "shipped", *arguments], env={"DATABASE_URL": database})
+        return result.exit_code, result.stdout + result.stderr
+
+    return run
+
+
+def test_a_file_ships_the_unambiguous_rows_and_names_the_reason_for_each_other(shop, run, tmp_path):
+    orders = ["own", "label", "held", "gone", "split", "old", "twin1", "twin2", "twice", "mixed", "blank", "round"]
+    place(shop, *orders)
+    old_label = label(shop, "old")
+    for command in (
+        HoldOrder("held", reason=HoldReason.OTHER),
+        CancelOrder("gone"),
+        CancelOrder("old", lines={1: 1}),
+        ShipParcel("split", lines={1: 3}),
+    ):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: shop.closed("gone") and label(shop, "old") != old_label, wake_ready_jobs=True)
+    await_pick_list(shop, 1, "old")
+    await_pick_list(shop, 2, "split")
+    rows = [
+        ("own", "1Z 999", "capture EUR 44.99"),
+        ("label", label(shop, "label").lower(), "capture EUR 44.99"),
+        (
+            "held",
+            "H1",
+            "on hold; if it has already left, run: orderwright parcels shipped held --parcel 1 --tracking H1",
+        ),
+        ("gone", label(shop, "gone"), "the parcel was cancelled; if it has already left, run"),
+        ("split", "S2", "several parcels (1 shipped, 2 unshipped)"),
+        ("old", old_label, "replaced label"),
+        ("twin1", "T 7", "the same tracking number is also in"),
+        ("twin2", "t7", "the same tracking number is also in"),
+        ("twice", "A1", "the same parcel is also in"),
+        ("twice", "A2", "the same parcel is also in"),
+        ("mixed", label(shop, "blank"), "belongs to parcel 1 of order blank"),
+        ("blank", "n/a", "no tracking number"),
+        ("round", "9400111899223100000000", "probably rounded"),
+        ("typo", "X1", "there is no such order"),
+    ]
+    file = tmp_path / "shipped.csv"
+    file.write_text("Order No;Tracking Number\n" + "".join(f"{order};{tracking}\n" for order, tracking, _ in rows))
+
+    def shipped():
+        return [order_id for order_id in orders if shop.view(order_id).fulfillments[1].has_left()]
+
+    code, output = run("--file", str(file), "--dry-run")
+    lines = output.splitlines()
+    assert [(row, line) for row, line in zip(rows, lines, strict=False) if row[2] not in line] == []
+    assert lines[-2:] == ["dry run: 2 of 14 parcels shipped, 12 skipped", "dry run: in total: capture EUR 89.98"]
+    assert (code, shipped()) == (4, ["split"])
+
+    code, output = run("--file", str(file), "--key", "monday")
+    assert output.splitlines() == [line.removeprefix("dry run: ") for line in lines[2:]]
+    assert (code, shipped(), label(shop, "own")) == (4, ["own", "label", "split"], "1Z 999")
+    assert "TrackingNamed" not in shop.event_types("label")
+    assert "0 of 14 parcels shipped, 2 unchanged, 12 skipped" in run("--file", str(file), "--key", "monday")[1]
+
+    file.write_text(f"order,tracking\nsplit,{label(shop, 'split', 2)}\nown,1Z 000\n")
+    assert "already shipped with 1Z 999; if that is wrong" in run("--file", str(file))[1]
+    assert shop.view("split").fulfillments[2].handed_over, "its label identifies the parcel"
+
+    assert [run(*arguments)[0] for arguments in ((), ("twin1", "twin2", "--tracking", "T1"))] == [2, 2]
+    assert (run("held", "gone")[0], run("twin1", "twin2", "twin1")[0]) == (3, 0)
+    assert shipped() == ["own", "label", "split", "twin1", "twin2"]
+
+
+def test_a_change_between_the_plan_and_the_shipment_stops_the_parcel(shop):
+    place(shop, "held", "gone", "less")
+    shipper = BatchShipper(handler=shop.handler, actor="test")
+    plans = shipper.plan([Shipment(order_id=order_id) for order_id in ("held", "gone", "less")])
+    for command in (HoldOrder("held", reason=HoldReason.OTHER), CancelOrder("gone"), CancelOrder("less", lines={1: 1})):
+        shop.handler.execute(command, actor="test")
+    drive(shop, lambda: shop.closed("gone") and shop.view("less").order.cancelled, wake_ready_jobs=True)
+    await_pick_list(shop, 1, "less")
+    shop.handler.execute(DismissItem("less", item="check-1-1", note="repacked"), actor="test")
+    for plan, reason in zip(plans, ("on hold", "was cancelled", "changed since the preview"), strict=True):
+        with pytest.raises(CommandRefused, match=reason):
+            shipper.ship(plan)
+
+
+def test_the_pick_list_marks_a_changed_parcel_and_a_batch_skips_it(shop, run, database):
+    place(shop, "same", "less")
+    shop.handler.execute(CancelOrder("less", lines={1: 1}), actor="test")
+    await_pick_list(shop, 1, "less")
+    catch_up(database)
+    listed = CliRunner().invoke(app, ["parcels", "list"], env={"DATABASE_URL": database, "COLUMNS": "300"})
+    assert listed.stdout.count("CHANGED: if it is packed, take out 1 x cup") == 1
+    assert "its contents changed, so take out 1 x cup" in run("same", "less")[1]
+    assert [shop.view(order_id).fulfillments[1].has_left() for order_id in ("same", "less")] == [True, False]
+
+
+def test_the_preview_counts_the_shipping_fee_once_for_two_parcels_of_an_order(shop):
+    shop.policy = Policy(sender="person")
+    shop.receive("cup")
+    shop.place("o1")
+    shop.worker()
+    await_pick_list(shop, 1, "o1")
+    shop.receive("pot")
+    await_pick_list(shop, 2, "o1")
+    shipper = BatchShipper(handler=shop.handler, actor="test", key="k")
+    assert "several parcels (1 unshipped, 2 unshipped)" in shipper.plan([Shipment(order_id="o1")])[0].skipped
+    plans = shipper.plan([Shipment(order_id="o1", parcel=number) for number in (2, 1)])
+    effects = [plan.result.effect for plan in plans]
+    assert describe_totals(effects) == ["capture EUR 44.99"]
+    assert [shipper.ship(plan).effect for plan in plans] == effects
+
+
+@pytest.mark.parametrize(
+    ("row", "error"),
+    [
+        *(
+            (f"o2;{number};;", "formatted the tracking number")
+            for number in ("9.4E+21", "9,4e21", "123.00", "1,234,567")
+        ),
+        (";T2;;", "order_id is empty"),
+        ("o2;T2;0;", "start at 1"),
+        ("o2;T2;;3", "only whole parcels"),
+    ],
+)
+def test_an_ambiguous_row_refuses_the_whole_file(tmp_path, row, error):
+    file = tmp_path / "shipped.csv"
+    file.write_text('order;tracking;parcel;qty\no1;="007";2;\n')
+    assert [(item.tracking, item.parcel) for item in read_shipments(file)[0]] == [("007", 2)]
+    file.write_text(f"{file.read_text()}{row}\n")
+    with pytest.raises(CommandRefused, match=f"line 3.*{error}"):
+        read_shipments(file)

@@ -1,0 +1,122 @@
+"""`orderwright orders` against a real database."""
+
+import json
+from typing import Any
+
+from msgspec.structs import replace
+from typer.testing import CliRunner, Result
+
+from orderwright.application.orders.commands import HoldOrder
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Poison
+from orderwright.domain.process.core.jobs import Step
+from orderwright.entrypoints.cli.registry import app
+from tests.kit.examples import CUPS
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import PostgresShop, drive
+
+
+def call(database: str, *arguments: str) -> Result:
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
+    result = CliRunner().invoke(app, ["orders", *arguments], env=environment)
+    assert result.exit_code == 0, result.stderr
+    return result
+
+
+def stuck(database: str, *filters: str) -> dict[str, Any]:
+    catch_up(database)
+    listed = json.loads(call(database, "list", "--json", *filters).stdout)
+    return {order["order_id"]: order["stuck"] for order in listed}
+
+
+def test_list_marks_and_filters_stuck_orders(shop: PostgresShop, database: str) -> None:
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("fine", "held", "dead")
+    worker = shop.worker()
+    shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
+    shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
+    shop.wake(worker, "dead")
+    drive(shop, lambda: bool(shop.store.dead_letters()))
+    shop.wake(worker, "fine", "held")
+    drive(shop, lambda: shop.closed("fine"))
+    waiting = {"held": ["hold OTHER"], "dead": ["dead letter of risk"]}
+    assert stuck(database) == {"fine": [], **waiting}
+    assert stuck(database, "--stuck") == waiting
+    assert stuck(database, "--stuck", "--stage", "held") == {"held": ["hold OTHER"]}
+    assert "dead letter of risk" in call(database, "list").stdout
+    for status in ("delivered", "backordered"):
+        assert f"--fulfillment {status}" in call(database, "list", "--status", status).stderr
+
+
+def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: str) -> None:
+    shop.place("early", "late")
+    drive(
+        shop,
+        lambda: awaits_allocation(shop, "early", "late"),
+        shop.worker(steps=set(Step) - {Step.ALLOCATE}),
+        wake_ready_jobs=True,
+    )
+    assert stuck(database) == {"early": [], "late": []}
+    shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h' WHERE order_id = 'early'")
+    assert stuck(database, "--stuck") == {"early": ["not planned"]}
+
+
+def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresShop, database: str) -> None:
+    shop.receive("cup")
+    shop.place_lines("o1", CUPS)
+    drive(
+        shop,
+        lambda: "HandedOver" in shop.event_types("o1"),
+        shop.worker(steps=set(Step) - {Step.CAPTURE}),
+        wake_ready_jobs=True,
+    )
+    assert "orders collect" not in call(database, "show", "o1").stdout
+    at, amount = shop.store.now(), shop.view("o1").payment.authorized
+    void_events = (
+        payments.AuthorizationExpiring(at=at),
+        payments.VoidStarted(key="o1:void:1", ordinal=1, at=at),
+        payments.Voided(key="o1:void:1", reference="v1", amount=amount, at=at),
+    )
+    events = [("payment-o1", event) for event in void_events]
+    shop.store.append(
+        [AppendRequest(lock="o1", expected={"payment-o1": 2}, events=events, meta=Meta(command_id="gone"))]
+    )
+    assert "orderwright orders collect o1" in call(database, "show", "o1").stdout
+
+
+def awaits_allocation(shop: PostgresShop, *order_ids: str) -> bool:
+    return {run.key.order_id for run in shop.store.runs() if run.key.step is Step.ALLOCATE} == {*order_ids}
+
+
+def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: str) -> None:
+    shop.receive("cup%2FL")
+    shop.place_lines("%231001", replace(CUPS, sku="cup%2FL"), note="100%25 wool")
+    shop.worker()
+    drive(shop, lambda: shop.closed("%231001"), wake_ready_jobs=True)
+    result = json.loads(call(database, "show", "#1001", "--json").stdout)
+    data = {event["type"]: event["data"] for event in result["events"]}
+    placed, created = data["OrderPlaced"], data["FulfillmentCreated"]
+    assert (placed["order_id"], placed["lines"][0]["sku"], placed["person"]["note"]) == (
+        "#1001",
+        "cup/L",
+        "100%25 wool",
+    )
+    assert (created["fulfillment_id"], created["units"][0]["sku"]) == ("#1001+1", "cup/L")
+    assert data["CaptureStarted"]["key"] == "%231001+1:capture:1"  # as the gateway has it
+
+
+def test_show_explains_what_the_order_is_waiting_for(shop: PostgresShop, database: str) -> None:
+    shop.place("A-1")
+    status, summary, *_ = (line.split(maxsplit=1) for line in call(database, "show", "A-1").stdout.splitlines())
+    assert (status, summary) == (
+        ["status", "placed"],
+        ["summary", "Queued: the next free worker will assess the fraud risk."],
+    )
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
+    assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
+    result = json.loads(call(database, "show", "A-1", "--json").stdout)
+    expected = "Waiting to assess the fraud risk: the circuit breaker for the risk service is open (1 job waiting)."
+    assert result["why"] == expected

@@ -1,0 +1,150 @@
+"""The needs-attention items that come from the stock read model: unknown SKUs and overdue deliveries."""
+
+from datetime import UTC, date, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright import commands as c
+from orderwright.application.intake.accept import Intake
+from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.integration.entrypoints.cli.test_attention import operator as operator  # noqa: PLC0414 - a fixture
+from tests.kit.examples import CUPS
+from tests.kit.shop.bundles import submission
+from tests.kit.shop.shop import drive
+
+TODAY = datetime.now(UTC).date()
+TYPO = OrderLine(number=2, sku="p%2Ct", quantity=1, amount=3000)
+
+
+def settle(operator, **worker_options):
+    """Run the jobs that allocate, edit and cancel, until none is due."""
+    shop, steps = operator.shop, {Step.RISK, Step.AUTHORIZE, Step.ALLOCATE, Step.CANCEL}
+    shop.world._outside = DecryptingGateway(shop.world.services.gateways(), operator.runtime.storage.key_store())
+
+    def is_idle():
+        jobs = [job for job in shop.store.runs() if job.key.step in steps and job.state != "dead"]
+        return all(job.due_at > shop.store.now() for job in jobs)
+
+    drive(shop, is_idle, shop.worker(steps=steps, **worker_options), wake_ready_jobs=True)
+    return [(item.order_id, item.key) for item in operator.items()]
+
+
+@pytest.mark.parametrize(
+    "remedy",
+    [
+        "orders edit o1 --swap 2:pot",
+        "orders cancel o1 --reason other",
+        "stock receive south p,t 1 --delivery d1",
+        f"stock expect north p,t 1 --delivery po --date {TODAY + timedelta(days=2)}",
+        "stock count north p,t 1",
+        "attention dismiss o1 sku-p%2Ct --reason new",
+    ],
+)
+def test_an_order_for_an_unknown_sku_is_listed_until_the_operator_acts(operator, monkeypatch, remedy):
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", '[{"id": "north"}, {"id": "south"}]')
+    operator.place(lines=(CUPS, TYPO), policy=ShippingPolicy.COMPLETE)
+    assert settle(operator) == [("o1", "sku-p%2Ct")]
+    assert "The order waits for p,t, which" in operator.run("attention list --kind unknown_sku").stdout
+    assert "--swap LINE:SKU" in operator.run("orders show o1").stdout
+    assert "unknown SKU" in operator.run("orders list --stuck").stdout
+    assert operator.alerts() == {"unknown SKUs"}
+    operator.run(remedy)
+    assert (settle(operator), operator.runtime.queries.attention.counts()) == ([], {})
+
+
+@pytest.mark.parametrize("was_stocked", [False, True])
+def test_a_bundle_that_no_warehouse_can_ship_is_listed_until_its_component_is_expected(
+    operator, monkeypatch, was_stocked
+):
+    supplier = '{"id": "far", "service": "manual", "track_stock": false, "skus": ["lid"]}'
+    monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", f'[{{"id": "north"}}, {supplier}]')
+    if was_stocked:
+        operator.run("stock receive north lid 1 --delivery d1")
+        operator.run("stock adjust north lid --reason broken -- -1")
+    for command in ("bundles set duo --component cup:1 --component lid:1", "bundles list"):
+        assert "bundle duo: no warehouse can ship it: only far has lid" in operator.run(command).output
+    with Runtime(load({})[0]) as runtime:
+        shop, operator.runtime = operator.shop, runtime
+        shop.policy = replace(shop.policy, warehouse_setups=warehouse_setups(load({})[0]))
+        monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+        intake = Intake(shop.store, shop.send_wakeups, shop.policy, key_store=runtime.storage.key_store())
+        intake.accept([submission({"sku": "duo", "quantity": 1, "amount": 5000})])
+        warehouses = (Warehouse(id="north"), Warehouse(id="far"))
+        assert settle(operator, warehouses=warehouses) == [("o1", "sku-lid")]
+        for command in ("attention list", "orders show o1"):
+            assert "No warehouse can ship lid" in operator.run(command).stdout
+        stuck = operator.run("orders list --stuck").stdout
+        assert ("cannot ship" in stuck, "unknown SKU" in stuck) == (True, False)
+        operator.run(f"stock expect north lid 1 --delivery po --date {TODAY + timedelta(days=2)}")
+        assert operator.items() == []
+        assert "No warehouse can ship" not in operator.run("orders show o1").stdout
+
+
+def test_sold_out_digital_and_held_goods_are_not_unknown_skus(operator):
+    operator.run("stock adjust north cup --reason broken -- -1000")
+    operator.place("o1", lines=(CUPS, OrderLine(number=2, sku="pdf", quantity=1, amount=3000, digital=True)))
+    operator.place("o2", lines=(CUPS, TYPO))
+    assert settle(operator) == [("o2", "sku-p%2Ct")]
+    operator.run("orders hold o2 --reason OTHER")
+    assert settle(operator) == [("o2", "hold-1")]
+    operator.run("orders release o2")
+    assert settle(operator) == [("o2", "sku-p%2Ct")]
+
+
+def expect(operator, delivery, day, *skus):
+    for sku in skus:
+        operator.shop.handler.execute(c.ExpectStock("north", sku, 5, delivery=delivery, date=day), actor="test")
+
+
+def command_of(item, name):
+    return next(action.command for action in item.actions if action.name == name)
+
+
+def test_each_overdue_delivery_is_one_warning_until_its_advice_is_followed(operator):
+    for delivery in ("a,1", "b 2", "c"):
+        expect(operator, delivery, TODAY - timedelta(days=1), "cup", "pot")
+    expect(operator, "later", TODAY + timedelta(days=1), "cup")
+    operator.place()
+    operator.run("orders hold o1 --reason OTHER")
+    hold, received, moved, cancelled = items = operator.items()
+    assert "10 unit(s) of 2 SKU(s) have not arrived at north" in moved.problem
+    assert "pot" in operator.run(moved.command).stdout
+    assert {finding.state for finding in health_checks(operator.runtime).attention()} == {"ok", "warn"}
+    assert operator.alerts() == {"holds", "overdue deliveries"}
+    query, pages = operator.runtime.queries.attention, []
+    for _ in items:
+        pages.append(query.page(limit=1, after=pages[-1].next if pages else None))
+    assert ([page.items[0] for page in pages], pages[-1].next) == (items, None)
+    assert query.page(limit=1, after=f"{cancelled.since:%Y%m%dT%H%M%SZ},delivery-a,2,").items == [cancelled]
+
+    operator.run(command_of(moved, "move_delivery").replace("DATE", str(TODAY + timedelta(days=1))))
+    operator.run(command_of(cancelled, "cancel_delivery"))
+    operator.shop.handler.execute(c.ReceiveDelivery("c", [("north", "cup", 5), ("north", "pot", 5)]), actor="test")
+    assert (received.actions[0].delivery, operator.items()) == ("c", [hold])
+
+
+def test_a_date_passes_in_the_shops_time_zone_and_an_undated_transfer_after_two_weeks(operator):
+    queries, day = operator.runtime.queries, date(TODAY.year + 1, 3, 1)
+    expect(operator, "po", day, "cup")
+    operator.shop.handler.execute(c.TransferStock("north", "pot", 1, destination="south", delivery="t"), actor="test")
+    operator.items()
+
+    def overdue(now):
+        rule = OverdueDeliveries(now, ZoneInfo("Asia/Tokyo"))
+        keys = {item.key.removeprefix("delivery-") for item in rule.items(queries.attention.models)}
+        assert keys == {row.delivery for row in queries.stock.deliveries() if rule.includes(row)}
+        return keys
+
+    assert [overdue(queries.now() + timedelta(days=days)) for days in (13.9, 14.1)] == [set(), {"t"}]
+    assert [overdue(datetime(day.year, 3, 1, hour, tzinfo=UTC)) for hour in (14, 15)] == [{"t"}, {"t", "po"}]

@@ -1,0 +1,185 @@
+"""Test submitting order exports from shop platforms through the CLI, on a real database."""
+
+import json
+from importlib.resources import files
+
+import pytest
+
+from orderwright import Client
+from tests.integration.entrypoints.cli.test_attention import operator as cli  # noqa: F401 - a fixture
+from tests.kit.corpus import VALID_ORDER
+from tests.kit.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
+from tests.kit.paths import ROOT
+
+
+@pytest.fixture
+def operator(cli, monkeypatch):  # noqa: F811
+    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+    monkeypatch.setattr("orderwright.entrypoints.cli.submit.tune_gc", lambda: None)
+    cli.shop.receive("SC-LAV%2FL")
+    cli.shop.receive("PO%20DAWN%205070")
+    return cli
+
+
+@pytest.fixture
+def submit(operator, tmp_path):
+    def run(content, options="", code=0):
+        path = tmp_path / "export"
+        if isinstance(content, dict):
+            path.write_text(json.dumps(content))
+        else:
+            write_rows(path, content)
+        counts = json.loads(operator.run(f"submit {path} --json {options}", code).stdout)
+        return {name: count for name, count in counts.items() if count and name != "read"}
+
+    return run
+
+
+def shipments(operator):
+    operator.work()
+    return json.loads(operator.run("report shipments --json --from 2000-01-01 --to 2090-01-01").stdout)
+
+
+@pytest.mark.parametrize("arguments", ["a.csv", "a.XLSX --dry-run", "a.json --from shopify", "a --from woocommerce"])
+def test_an_export_of_zero_bytes_is_an_error(operator, tmp_path, arguments):
+    (tmp_path / arguments.split()[0]).touch()
+    assert "the export is empty" in operator.run(f"submit {tmp_path}/{arguments}", 1).stderr
+
+
+def test_empty_json_lines_succeed_with_a_warning(operator, tmp_path):
+    (tmp_path / "orders.jsonl").touch()
+    assert "the input contains no orders" in operator.run(f"submit {tmp_path}/orders.jsonl").stderr
+
+
+def test_csv_and_json_are_one_order(operator, submit):
+    assert submit(shopify_rows(), "--dry-run")["totals"] == {"GBP": 4995}
+    assert submit(shopify_rows({"Id": "6.79848E+12"})) == {"accepted": 1}
+    assert submit(shopify_order()) == {"already_known": 1}
+    assert operator.items() == []
+
+
+def test_a_cancellation_holds_the_order_and_is_listed_once(operator, submit):
+    submit(shopify_rows())
+    assert submit(shopify_order(cancelled_at="2026-01-01")) == {"skipped": {"cancelled": 1}, "flagged": 1}
+    assert submit(shopify_rows({"Cancelled at": "2026-01-01"})) == {"skipped": {"cancelled": 1}}
+    assert shipments(operator) == []
+    [item] = operator.items()
+    assert item.problem == "The order was cancelled in the shop after its import"
+    operator.run(item.command)
+    operator.work()
+    assert [item.kind for item in operator.items()] == ["money_owed"]
+
+
+def test_each_change_is_flagged_once(operator, submit):
+    submit(shopify_rows())
+    assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Shipping City": "York"}), code=1) == {"differing": 1}
+    assert submit(shopify_rows({"Lineitem sku": "OTHER"}), code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Total": "20.00"}), code=1) == {"refused": 1, "flagged": 1}
+    assert submit(shopify_rows({"Fulfillment Status": "fulfilled"}))["flagged"] == 1
+    for item in operator.items():
+        operator.run(f"attention dismiss '#1051' {item.key} --reason checked")
+    assert [item.kind for item in operator.items()] == ["hold"]
+
+
+def test_a_shipped_order_is_reported_with_the_shops_ids_and_flagged_only_if_cancelled(operator, submit):
+    submit(shopify_order(), "--id-prefix uk-")
+    rows = [(r["order_id"], r["shop_order_id"], r["line_id"]) for r in shipments(operator) if r["tracking_number"]]
+    assert rows == [("uk-#1051", "6798481555755", "12"), ("uk-#1051", "6798481555755", "11")]
+    assert "flagged" not in submit(shopify_order(fulfillment_status="fulfilled"), "--id-prefix uk-")
+    submit(shopify_order(cancelled_at="2026-01-01"), "--id-prefix uk-")
+    assert "Goods have shipped" in operator.items()[0].action
+
+
+@pytest.mark.parametrize("status", ["refunded", "partially_refunded"])
+def test_a_refund_after_shipment_is_not_listed_but_settlement_requires_a_decision(operator, submit, status):
+    submit(shopify_order())
+    assert shipments(operator)
+    for _ in range(2):
+        assert "flagged" not in submit(shopify_rows({"Financial Status": status, "Fulfillment Status": "fulfilled"}))
+    assert operator.items() == []
+    assert operator.shop.event_types("%231051").count("ShopChangeDetected") == 1
+    operator.run("returns create '#1051' --all")
+    receive = "returns receive '#1051' 1 --write-off --exchange"
+    refusal = operator.run(receive, 3).stderr
+    assert "refunded in the shop" in refusal
+    assert "--earlier-refunds: " in refusal
+    operator.run(f"{receive} --earlier-refunds ignore")
+
+
+def test_a_refund_after_shipment_holds_the_replacement(operator, submit):
+    submit(shopify_order())
+    shipped = shipments(operator)
+    operator.run("parcels reship '#1051' --problem damaged")
+    assert submit(shopify_order(financial_status="partially_refunded", fulfillment_status="fulfilled"))["flagged"] == 1
+    assert len(shipments(operator)) == len(shipped)
+    [item] = operator.items()
+    assert "check the original order #1051" in item.problem
+    operator.run(item.command)
+    assert len(shipments(operator)) > len(shipped)
+
+
+def test_another_shops_order_needs_a_prefix(submit):
+    submit(shopify_rows())
+    assert submit(shopify_order(id=77), code=1) == {"refused": 1}
+    assert "flagged" not in submit(shopify_order(id=77, cancelled_at="2026-01-01"))
+    assert submit(shopify_order(id=77), "--id-prefix b-") == {"accepted": 1}
+
+
+@pytest.mark.parametrize(("first", "second"), [("", "b-"), ("a-", ""), ("a-", "b-")])
+def test_an_order_keeps_its_id_if_the_prefix_changes(operator, submit, first, second):
+    submit(shopify_rows(), f"--id-prefix={first}")
+    option = f"--id-prefix={second}"
+    new = [row | {"Name": "#1052"} for row in shopify_rows({"Id": "78"})]
+    assert submit(shopify_rows() + new, option) == {"already_known": 1, "accepted": 1}
+    assert submit(shopify_rows({"Shipping City": "York"}), option, code=1) == {"differing": 1, "flagged": 1}
+    assert submit(shopify_rows({"Cancelled at": "2026-01-01"}), option)["flagged"] == 1
+    assert {row["order_id"] for row in shipments(operator)} == {f"{second}#1052"}
+
+
+def test_mappings_with_different_shop_names_keep_identical_orders_apart(submit, tmp_path):
+    template = (files("orderwright.application.imports") / "mappings/shopify.toml").read_text(encoding="utf-8")
+
+    def submit_as(shop, prefix, changes=()):
+        (tmp_path / "shop.toml").write_text(template.replace('"Shopify"', f'"{shop}"'), encoding="utf-8")
+        rows = shopify_rows({"Created at": "2026-01-01 10:30", **dict(changes)})
+        return submit(rows, f"--mapping {tmp_path / 'shop.toml'} --id-prefix {prefix}")
+
+    cancelled, unnormalized = {"Cancelled at": "2026-01-02"}, " Cafe\u0301 "
+    assert submit_as(unnormalized, "a-") == {"accepted": 1}
+    assert "flagged" not in submit_as("South", "b-", cancelled)
+    assert submit_as("South", "b-") == {"accepted": 1}
+    assert submit_as(unnormalized, "new-", cancelled)["flagged"] == 1
+
+
+def test_an_unflagged_change_warns_that_the_earlier_import_is_active(operator, submit, tmp_path):
+    submit(shopify_rows())
+    for changes, code in (({"Lineitem sku": ""}, 1), ({"Financial Status": "disputed"}, 0)):
+        path = write_rows(tmp_path / "later", shopify_rows(changes))
+        assert "version imported earlier is still active" in operator.run(f"submit {path}", code).stderr
+
+
+def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):
+    rejects = tmp_path / "rejects"
+    submit(shopify_rows({"Lineitem sku": "", "Lineitem name": "=1+1"}), f"--rejects {rejects}", code=1)
+    assert b",'=1+1," in rejects.read_bytes()
+    assert rejects.read_bytes().count(b"--sku-from-name") == 2
+    assert "2 x =1+1" in operator.run(f"submit {rejects} --sku-from-name --dry-run -o table").stdout
+    operator.run(f"submit {SAMPLES / 'woocommerce.json'} --rejects {rejects}", 1)
+    operator.run(f"submit {rejects} --sku-from-name")
+
+
+def test_the_documented_webhook_handler_flags_changes(operator, submit):
+    page = (ROOT / "docs/how-to/import-shop-exports.md").read_text(encoding="utf-8")
+    exec(page.split("```python")[1].split("```")[0], example := {})
+    submit(shopify_rows())
+    moved = {"shipping_address": shopify_order()["shipping_address"] | {"city": "York"}}
+    for changes in ({}, {"name": "#2", "cancelled_at": "2026-01-01"}, moved, {"cancelled_at": "2026-01-01"}):
+        example["handle_order"](Client.from_runtime(operator.runtime), json.dumps(shopify_order(**changes)))
+    assert sorted(item.problem.split()[3] for item in operator.items()) == ["cancelled", "edited"]
+
+
+@pytest.mark.parametrize("options", ["", "--dry-run"])
+def test_a_truncated_array_of_orders_is_only_a_partial_success(operator, tmp_path, options):
+    (tmp_path / "cut.json").write_text(f"[{json.dumps(VALID_ORDER)},")
+    assert "cut off" in operator.run(f"submit {tmp_path / 'cut.json'} {options}", 4).stderr

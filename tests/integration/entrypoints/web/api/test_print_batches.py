@@ -1,0 +1,84 @@
+"""Print labels and packing slips through both `Client` transports and the CLI."""
+
+import re
+from base64 import b64decode
+
+import pytest
+from typer.testing import CliRunner
+
+from orderwright import Client, commands
+from orderwright.application.shipping.parcel_barcodes import find_parcel
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Address
+from orderwright.entrypoints.cli.registry import app
+from tests.integration.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive
+
+
+@pytest.fixture(autouse=True)
+def _parcel_with_label(shop, labels, database):  # noqa: F811 - a fixture
+    buy(shop)
+    catch_up(database)
+
+
+def images(content):
+    return [b64decode(data).decode() for data in re.findall(rb'base64,([^"]+)', content)]
+
+
+def test_a_batch_has_each_parcel_once_names_the_others_and_is_logged(client, shop):
+    batch = client.print_labels("o1", "#2026/7", parcels=["o1/1", "o1/2"])
+    [image] = images(batch.content)
+    assert shop.view("o1").fulfillments[1].tracking in image
+    assert [(item.order_id, item.number) for item in batch.skipped] == [("#2026/7", None), ("o1", 2)]
+    slips = client.print_slips(pick_list=True)
+    assert batch.parcels == slips.parcels == ("o1/1",)
+    assert "Test &lt;Customer&gt; &amp; Söhne" in slips.content.decode()
+    assert client.print_slips(pick_list=True, warehouse="OTHER").content == b""
+    assert shop.store.sql("SELECT who, what FROM web_openings WHERE what ~ 'order o' ORDER BY id") == [
+        ("api:shop", "label of parcel 1 of order o1"),
+        ("api:shop", "slip of order o1"),
+    ]
+    barcode = re.search(r"<figcaption>(\d+)", slips.content.decode())[1]
+    assert find_parcel(shop.store, barcode) == ("o1", 1)
+    for wrong in (f"{int(barcode) + 1:016}", f"{int(barcode) + 10**6:016}", "0" * 16, "9" * 24, "9" * 40):
+        assert find_parcel(shop.store, wrong) is None
+    for parcels, message in (([], "choose what to print"), (["o1"], "a slash"), (["o1/1"] * 201, "limited to 200")):
+        with pytest.raises(CommandRefused, match=message):
+            client.print_labels(parcels=parcels)
+
+
+def test_a_label_is_withheld_as_soon_as_the_order_changes(shop, database):
+    def assert_withheld(reason):
+        batch = client.print_labels("o1")
+        assert batch.content == b""
+        assert reason in batch.skipped[0].reason
+        assert b"Do not ship" in client.print_slips("o1").content
+
+    with Client.connect(database) as client:
+        address = Address(name="Test Customer", street="2 New Street", postal_code="10115", city="Berlin", country="DE")
+        client.execute(commands.ChangeAddress("o1", address=address))
+        assert_withheld("the address has changed")
+        drive(shop, lambda: shop.event_types("o1").count("PickAccepted") == 2, wake_ready_jobs=True)
+        [image] = images(client.print_labels("o1").content)
+        assert "2 New Street" in image
+        client.execute(commands.HoldOrder("o1", reason="OTHER"))
+        assert_withheld("on hold")
+        client.execute(commands.CancelOrder("o1", reason="customer"))
+        assert_withheld("cancelled")
+
+
+def test_the_cli_writes_a_private_file_and_reports_skipped_parcels(database, tmp_path, monkeypatch):
+    def run(*arguments):
+        return CliRunner().invoke(app, ["parcels", *arguments], env={"DATABASE_URL": database})
+
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    monkeypatch.chdir(tmp_path)
+    file = tmp_path / "labels.html"
+    assert (run("labels", "o1", "--parcel", "2").exit_code, file.exists()) == (3, False)
+    assert "use --file out.html" in run("labels", "--file", "out.pdf").output
+    partial = run("labels", "o1", "o2")
+    assert "skipped o2: there is no order o2" in partial.output
+    assert (partial.exit_code, len(images(file.read_bytes())), file.stat().st_mode & 0o777) == (4, 1, 0o600)
+    slips = run("slips", "--file", "-")
+    assert (slips.exit_code, "1 Test Street" in slips.stdout) == (0, True)

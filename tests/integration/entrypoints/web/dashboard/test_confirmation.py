@@ -1,0 +1,114 @@
+"""Dashboard form validation, and the review step before irreversible actions."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from orderwright.application.amounts import parse_major_units
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.payments.commands import RefundOrder
+from orderwright.domain.errors import CommandRefused
+from tests.kit.shop.shop import drive
+from tests.kit.web.browser import Browser, ParsedPage
+
+
+@pytest.fixture
+def refunds(shop):
+    """Complete order o1 for EUR 44.99, and return a function that lists its approved refunds."""
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1")
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
+    return lambda: [refund.amount() for refund in shop.view("o1").payment.refunds.values()]
+
+
+@pytest.mark.parametrize(
+    ("text", "currency", "minor"),
+    [("20", "EUR", 2000), (" 20,5", "EUR", 2050), ("0.05", "EUR", 5), ("500", "JPY", 500), ("1.250", "KWD", 1250)],
+)
+def test_amounts_are_in_major_units(text, currency, minor):
+    assert parse_major_units(text, currency) == minor
+
+
+@pytest.mark.parametrize(
+    ("text", "currency"),
+    [*((text, "EUR") for text in ("1,000", "1.000", "1 000", "1e3", "-5", "0")), ("5.0", "JPY"), ("1,250", "KWD")],
+)
+def test_ambiguous_amounts_are_rejected(text, currency):
+    with pytest.raises(CommandRefused):
+        parse_major_units(text, currency)
+
+
+def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):
+    form = {"id": "0" * 32, "what": "amount", "amount": "20", "reason": "goodwill"}
+    assert "Refund EUR 0.20" in admin.follow(admin.post("/refund/o1", form))
+    assert refunds() == [20]
+
+
+def test_contradictory_refunds_keep_the_input_and_mark_the_field(refunds, admin):
+    for fields, key in (
+        ({}, "scope"),
+        ({"scope": "all", "amount_major": "5"}, "amount"),
+        ({"scope": "all", "line-1": "1"}, "lines"),
+        ({"amount_major": "5", "line-1": "1"}, "lines"),
+        ({"scope": "amount"}, "amount"),
+        ({"amount_major": "500"}, "amount"),
+        ({"line-1": "1.000"}, "line-1"),
+    ):
+        response = admin.submit("/refund/o1", "/refund/", note='a "<b>" note', **fields)
+        assert f'id="error-{key}"' in response.text, fields
+        assert {**fields, "note": 'a "<b>" note'}.items() <= ParsedPage(response.text).forms[-1][1].items()
+    assert refunds() == []
+
+
+def test_edit_returns_to_the_form_and_concurrent_confirmations_apply_once(refunds, admin, dashboard):
+    form = admin.confirm(admin.review("/order/o1", "/refund/", amount_major="20"), edit="1")
+    review = admin.confirm(form)
+    assert refunds() == []
+    tabs = [Browser(dashboard).open_startup_link(dashboard) for _ in range(3)]
+    with ThreadPoolExecutor() as pool:
+        results = list(pool.map(lambda tab: tab.follow(tab.confirm(review)), tabs))
+    assert all("Effect: Refund EUR 20.00." in result for result in results)
+    assert refunds() == [2000]
+
+
+def test_two_operators_cannot_unknowingly_issue_the_same_refund(refunds, admin):
+    first, second = (admin.review("/order/o1", "/refund/", amount_major="5") for _ in range(2))
+    admin.confirm(first)
+    assert "your action was not applied" in admin.confirm(second).text
+    assert refunds() == [500]
+
+
+def test_change_between_the_last_dry_run_and_the_write_asks_again(refunds, shop, admin, monkeypatch):
+    review, execute = admin.review("/order/o1", "/refund/", scope="all"), CommandHandler.execute
+
+    def refund_first(handler, command, **options):
+        if not options.get("dry_run"):
+            execute(shop.handler, RefundOrder("o1", amount=499), actor="bob", key="once")
+        return execute(handler, command, **options)
+
+    monkeypatch.setattr(CommandHandler, "execute", refund_first)
+    again = admin.confirm(review)
+    assert "Refund EUR 40.00" in again.text
+    assert refunds() == [499]
+    admin.confirm(again)
+    assert refunds() == [499, 4000]
+
+
+def test_every_setting_form_accepts_its_own_value(admin):
+    for link in admin.page("/settings").links:
+        if link.startswith("/setting?"):
+            assert admin.review(link, "/setting", note="unchanged").status_code in {200, 303}, link
+
+
+def test_setting_is_validated_reviewed_and_reset(runtime, admin):
+    editor, path = runtime.live_settings.editor(), "/setting?name=batch"
+    rejected = admin.review(path, "/setting", value="many", note="slow database")
+    assert 'id="error-value"' in rejected.text
+    review = admin.confirm(rejected, value="7")
+    assert editor.current().values == {}
+    assert "batch: startup value -> 7" in admin.follow(admin.confirm(review))
+    assert editor.current().values == {"batch": 7}
+    admin.submit(path, "/setting", value="", note="recovered")
+    assert editor.current().values == {}

@@ -1,0 +1,147 @@
+"""The pick list's sorting, filters, paging and badges, and shipping a selection."""
+
+import re
+
+import pytest
+from msgspec import json
+from msgspec.structs import replace
+from werkzeug.datastructures import MultiDict
+
+from orderwright.application.orders.commands import CancelOrder, HoldOrder
+from orderwright.application.shipping.commands import ReportShortPick, ShipParcel
+from orderwright.application.shipping.packing import PackParcel
+from orderwright.domain.order.events import HoldReason, Service
+from orderwright.domain.personal import Person, Sealed
+from orderwright.domain.process import Policy
+from orderwright.entrypoints.web.dashboard.passwords import hash_password
+from tests.kit.examples import CUPS, OSLO, an_order
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.web.browser import Browser, ParsedPage
+
+ORDERS = ["o10", "o9", "o2", "o1"]
+ENGRAVED = Person(customer_id="c1", ship_to=OSLO, line_texts=((2, "For <b>Mum"),), gift_message="Happy birthday")
+PASSWORD = "a long passphrase for tests"
+
+
+def is_picking(shop, order_id):
+    return any(parcel.picking for parcel in shop.view(order_id).fulfillments.values())
+
+
+@pytest.fixture
+def dashboard(shop, database, make_dashboard):
+    """Four parcels: o9 has only cups, o2 is express, and o1 is personalized."""
+    shop.policy = Policy(sender="person")
+    shop.receive("cup")
+    shop.receive("pot")
+    orders = [
+        an_order(order_id="o10"),
+        an_order(CUPS, order_id="o9"),
+        replace(an_order(order_id="o2"), service=Service.EXPRESS),
+        replace(an_order(order_id="o1"), person=Sealed(owner="", text=json.encode(ENGRAVED).decode())),
+    ]
+    for order in orders:
+        shop.store.append([order_placed_request(order, shop.store, shop.policy)])
+    shop.worker()
+    drive(shop, lambda: all(is_picking(shop, order_id) for order_id in ORDERS), wake_ready_jobs=True)
+    catch_up(database)
+    return make_dashboard(warehouse_service="manual")
+
+
+def signed_in(dashboard, runtime, role):
+    runtime.web_users().add(role, role, hash_password(PASSWORD))
+    browser = Browser(dashboard)
+    assert browser.sign_in(role, PASSWORD).status_code == 303
+    return browser
+
+
+def listed(browser, query=""):
+    links = browser.page(f"/warehouse?{query}").links
+    return [link.rpartition("/")[2] for link in links if link.startswith("/warehouse/parcel/")]
+
+
+def text(response):
+    return " ".join(ParsedPage(response.text).text.split())
+
+
+def preview(browser, *order_ids):
+    return browser.post("/ship-parcels/preview", MultiDict([("parcel", f"{order_id}/1") for order_id in order_ids]))
+
+
+def confirm(browser, response):
+    return browser.post("/ship-parcels", MultiDict(re.findall('hidden" name="(.*?)" value="(.*?)"', response.text)))
+
+
+def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, admin, monkeypatch):
+    monkeypatch.setattr("orderwright.application.shipping.pick_list_pages.PAGE_SIZE", 2)
+    expected = {
+        "": ["o10", "o9"],
+        "page=2": ["o2", "o1"],
+        "page=7": ["o2", "o1"],
+        "sort=order": ["o1", "o2"],
+        "sort=-order": ["o10", "o9"],
+        "sort=units": ["o9", "o10"],
+        "sort=service": ["o2", "o10"],
+        "service=express": ["o2"],
+        "personalized=yes": ["o1"],
+        "sku=POT&personalized=no": ["o10", "o2"],
+        "packed=yes": [],
+        "warehouse=south": [],
+    }
+    assert {query: listed(admin, query) for query in expected} == expected
+    assert "/warehouse?sku=pot&page=2" in admin.page("/warehouse?sku=pot").links
+    assert re.findall(r"Order (o\d+)", admin.page("/slips?sort=order&page=2").text) == ["o9", "o10"]
+    assert [admin.get(f"/warehouse?{query}").status_code for query in ("sort=skus", "page=x")] == [409, 409]
+
+    for order_id in ("o10", "o9"):
+        shop.handler.execute(ShipParcel(order_id), actor="test")
+    assert listed(admin) == ["o2", "o1"], "the page is full although the projector lags"
+    for order_id in ("o1", "o2"):
+        shop.handler.execute(PackParcel(order_id, lines={1: 3, 2: 1}), actor="test")
+    shop.handler.execute(ReportShortPick("o1", lines={2: 1}), actor="test")
+    drive(shop, lambda: not shop.view("o1").fulfillments[1].outdated and is_picking(shop, "o1"), wake_ready_jobs=True)
+    catch_up(database)
+    assert [listed(admin, query) for query in ("sku=pot", "packed=yes", "packed=no")] == [["o2"], ["o2"], ["o1"]]
+    assert re.findall(r"(o\d) (packed|changed)", text(admin.get("/warehouse"))) == [("o2", "packed"), ("o1", "changed")]
+    assert "Its contents or its label changed after it was packed" in text(preview(admin, "o1"))
+
+
+def test_every_role_sees_the_badges_and_only_logged_access_shows_the_texts(shop, dashboard, runtime):
+    viewer, packer, operator = (signed_in(dashboard, runtime, role) for role in ("look", "warehouse", "operate"))
+    pages = ["/warehouse", "/warehouse/parcel/1/o1"]
+    for browser, path in [*((viewer, path) for path in pages), (packer, "/order/o1"), (operator, "/order/o1")]:
+        page = browser.get(path).text
+        assert [word in page for word in ("Personalized<", "Gift message", "Mum", "birthday")] == [1, 1, 0, 0]
+    assert shop.store.sql("SELECT what FROM web_openings") == []
+    for browser, path in [*((packer, path) for path in pages), (operator, "/order/o1?reveal=1")]:
+        page = text(browser.get(path))
+        assert "pot Personalized For <b>Mum" in page
+        assert ("Gift message Happy birthday" in page, "Oslo" in page) == (True, browser is operator)
+    assert shop.store.sql("SELECT who, what FROM web_openings ORDER BY id") == [
+        *[("web:warehouse", "personalization of order o1")] * 2,
+        ("web:operate", "order o1"),
+    ]
+    assert preview(viewer, "o1").status_code == 403
+    assert "Shipped 1 parcel. Effect: capture EUR 44.99." in packer.follow(confirm(packer, preview(packer, "o1")))
+    paths = ("/slip/1/o2", "/short/1/o2", "/shipped/1/o2", "/cancel/o2", "/refund/o1")
+    assert [packer.get(path).status_code for path in paths] == [200, 200, 200, 403, 403]
+
+
+def test_a_selection_ships_once_and_without_the_parcels_that_changed(shop, admin):
+    assert "Select the parcels" in admin.follow(preview(admin))
+    shop.handler.execute(HoldOrder("o9", reason=HoldReason.OTHER), actor="test")
+    review = preview(admin, *ORDERS)
+    assert "Ship 3 parcels Capture EUR 134.97 1 of the selected parcels will be skipped. o9 parcel 1" in text(review)
+    shop.handler.execute(CancelOrder("o10"), actor="test")
+    shop.handler.execute(CancelOrder("o2", lines={1: 1}), actor="test")
+    drive(shop, lambda: shop.closed("o10") and shop.view("o2").order.cancelled, wake_ready_jobs=True)
+    drive(shop, lambda: is_picking(shop, "o2") and not shop.view("o2").fulfillments[1].outdated, wake_ready_jobs=True)
+    shop.handler.execute(PackParcel("o2", lines={1: 2, 2: 1}), actor="test")
+
+    for summary in ("Effect: capture EUR 44.99.", "This form was already submitted"):
+        result = text(confirm(admin, review))
+        assert f"Shipped 1 parcel. {summary}" in result
+        assert "o10 parcel 1 The parcel was cancelled" in result
+        assert "o9 parcel 1 The order is on hold" in result
+        assert "o2 parcel 1 Its contents, address, label or amount changed since the preview" in result
+    assert [shop.view(order_id).fulfillments[1].has_left() for order_id in ORDERS] == [False, False, False, True]

@@ -1,0 +1,127 @@
+"""Returns, exchanges and reshipments through the dashboard's forms."""
+
+import csv
+from urllib.parse import urlencode
+
+import pytest
+
+from orderwright import commands
+from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.values import OrderLine, Units
+from orderwright.entrypoints.web.dashboard.action_buttons import buttons
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive
+from tests.kit.web.browser import ParsedPage
+
+TIMES = "\N{MULTIPLICATION SIGN}"
+
+
+@pytest.fixture(autouse=True)
+def delivered(shop):
+    shop.receive("cup", 3)
+    shop.place_lines("o1", OrderLine(number=1, sku="cup", quantity=3, amount=3000))
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+
+
+def text(response):
+    return ParsedPage(response.text).text.replace(TIMES, "x")
+
+
+def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
+    assert "enter at least one unit" in text(admin.review("/order/o1", "/create-return/"))
+    assert "2 returned" not in admin.follow(admin.submit("/order/o1", "/create-return/", **{"line-1": "2"}))
+    catch_up(database)
+    fields = {"damaged-1": "1", "resolution": "refund"}
+    assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
+    review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
+    assert "Receive 2 units (1 written off), settle 2 x cup and refund EUR 17.50, add 1 x cup" in text(review)
+    assert not shop.view("o1").payment.refunds
+    assert "Refund of EUR 17.50, after a fee of EUR 2.50" in admin.follow(admin.confirm(review))
+    assert "already submitted" in admin.follow(admin.confirm(review))
+    assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
+    assert "cup  2 returned" in admin.page("/order/o1").text.replace("\n", " ")
+    assert "No approved returns" in admin.page("/returns?status=approved").text
+
+
+def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop, admin, database):
+    for _ in range(3):
+        shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop")
+    catch_up(database)
+    admin.follow(admin.submit("/attention", "/approve-return/1/"))
+    admin.follow(admin.submit("/attention", "/reject-return/2/"))
+    admin.follow(admin.submit("/order/o1", "/cancel-return/3/"))
+    admin.follow(admin.submit("/order/o1", "/receive-return/1/"))
+    catch_up(database)
+    review = admin.review("/attention", "/settle-return/1/", resolution="replace", **{"sku-1": "pot"})
+    assert "Line 1 is exchanged for pot" in text(review)
+    admin.follow(admin.confirm(review))
+    assert [item.status for item in shop.view("o1").returns.by_number.values()] == ["settled", "rejected", "cancelled"]
+    assert shop.view("o1-R1").order.placed.lines[0].sku == "pot"
+    assert "/order/o1-R1" in admin.page("/order/o1").links
+    assert "/order/o1" in admin.page("/order/o1-R1").links
+
+
+def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cancellation(shop, admin):
+    shop.handler.execute(commands.RefundOrder("o1", lines={1: 1}), actor="staff")
+    address = {"name": "Test Customer", "street": "Weg 2", "postal_code": "1010", "city": "Wien", "country": "AT"}
+    question = admin.review("/order/o1", "/resolve-parcel/1/", problem="damaged", resolution="replace", **address)
+    assert "Deduct them" in text(question)
+    review = admin.confirm(question, earlier_refunds="deduct")
+    assert "Replace 2 x cup and create order o1-R1 free of charge" in text(review)
+    admin.follow(admin.confirm(review))
+    assert shop.view("o1-R1").order.placed.country == "AT"
+    shop.handler.execute(commands.CancelOrder("o1-R1"), actor="staff")
+    drive(shop, lambda: shop.closed("o1-R1"), wake_ready_jobs=True)
+    assert "refund EUR 20.00" in admin.follow(
+        admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund")
+    )
+
+
+def test_reports_list_returned_units_and_link_replacements(shop, admin):
+    def report(name, *columns):
+        rows = csv.DictReader(admin.get(f"/reports?report={name}&from=2020-01-01").text.splitlines())
+        return [tuple(row[column] for column in columns) for row in rows]
+
+    shop.receive("pot", 1)
+    for command in (
+        commands.RefundOrder("o1", lines={1: 1}),
+        commands.CreateReturn("o1", lines={1: 2}),
+        commands.ReceiveReturn("o1", number=1, restock=False),
+        commands.SettleReturn("o1", number=1, resolution="refund", fee=100, earlier_refunds="deduct"),
+        commands.ResolveParcel("o1", problem="damaged", resolution="replace", skus={1: "pot"}),
+    ):
+        shop.handler.execute(command, actor="staff")
+    drive(shop, lambda: shop.closed("o1-R2"), wake_ready_jobs=True)
+    assert report("returns", "action", "quantity", "refund", "fee", "replacement_id") == [
+        ("requested", "2", "0.00", "0.00", ""),
+        ("written_off", "2", "0.00", "0.00", ""),
+        ("refunded", "1", "9.00", "1.00", ""),
+        ("already_refunded", "1", "0.00", "0.00", ""),
+        ("claimed", "1", "0.00", "0.00", ""),
+        ("replaced", "1", "0.00", "0.00", "o1-R2"),
+    ]
+    assert report("shipments", "order_id", "original_order_id") == [("o1", ""), ("o1-R2", "o1")]
+
+
+def test_the_button_for_lacking_units_suggests_only_those(admin):
+    units = (Units(line=1, sku="cup", quantity=1),)
+    [button] = buttons(
+        [Action(ActionName.RESHIP_PARCEL, "o1", parcel=1, units=units, when=Condition.PARCEL_LACKED_UNITS)]
+    )
+    review = admin.review(
+        f"/resolve-parcel/1/o1?{urlencode(button.arguments)}",
+        "/resolve-parcel/1/",
+        problem="lost",
+        resolution="replace",
+    )
+    assert "Replace 1 x cup" in text(review)
+
+
+def test_the_buttons_of_a_lost_parcel_open_their_forms(shop, admin, database):
+    shop.handler.execute(commands.RefundOrder("o1", amount=100), actor="staff")
+    shop.handler.execute(commands.RecordDelivery("o1", parcel=1, outcome="lost", correct=True), actor="staff")
+    catch_up(database)
+    links = [link for link in admin.page("/attention").links if link.startswith(("/resolve-parcel/", "/dismiss/"))]
+    assert links == ["/resolve-parcel/1/o1", "/dismiss/o1?item=parcel-1"]
+    assert [admin.get(link).status_code for link in links] == [200, 200]

@@ -1,0 +1,100 @@
+"""Store pickup, from submission without an address to collection."""
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+
+from orderwright import commands
+from orderwright.application.commands.result import Status
+from orderwright.application.submission import Refusal, parse_order, to_placed
+from orderwright.domain import outside
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.core.warehouse_selection import Warehouse
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.web.browser import Browser
+
+ORDER = {
+    "order_id": "o1",
+    "customer_id": "c1",
+    "currency": "EUR",
+    "lines": [{"sku": "cup", "quantity": 2, "amount": 2000}],
+    "shipping": 0,
+    "total": 2000,
+    "payment": {"token": "tok_visa"},
+    "service": "pick-up",
+}
+
+
+def submit(shop, until="PickAccepted", **changes):
+    shop.receive("cup", 5)
+    placed = to_placed(parse_order(json.dumps(ORDER | changes).encode()), datetime.now(UTC))
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
+    shop.worker(warehouses=(Warehouse(id="north"), Warehouse(id="store")))
+    drive(shop, lambda: until in shop.event_types("o1"), wake_ready_jobs=True)
+
+
+def execute(shop, command):
+    return shop.handler.execute(command("o1"), actor="staff")
+
+
+def emails(shop):
+    return [request.template for request, _ in shop.world.requests(outside.NotifyCustomer)]
+
+
+def test_a_pickup_order_gets_no_label_and_is_charged_when_collected(shop, database, make_dashboard):
+    submit(shop)
+    catch_up(database)
+    dashboard = make_dashboard()
+    staff = Browser(dashboard).open_startup_link(dashboard)
+    assert "is ready for pickup" in staff.follow(staff.submit("/warehouse", "/ready/1/o1"))
+    drive(shop, lambda: "StepSucceeded" in shop.event_types("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    assert "Waiting for the customer to collect parcel 1" in staff.page("/order/o1").text
+    assert "Collect by" in staff.page("/warehouse").text
+    assert shop.world.captures() == {}
+
+    assert "was collected" in staff.follow(staff.submit("/warehouse", "/collected/1/o1"))
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    assert shop.world.captures() == {"o1+1": 1}
+    assert shop.stock().on_hand == 3
+    assert emails(shop) == ["ready_for_pickup"]
+    assert not shop.world.requests(outside.BuyLabel | outside.HandOverParcel | outside.TrackParcel)
+    assert execute(shop, commands.MarkCollected).status is Status.NO_CHANGE
+
+
+def test_a_held_order_cannot_be_collected_until_it_is_released(shop):
+    submit(shop)
+    execute(shop, commands.HoldOrder)
+    with pytest.raises(CommandRefused, match="must not be given to the customer"):
+        execute(shop, commands.MarkCollected)
+    drive(shop, lambda: "PickWithdrawn" in shop.event_types("o1"), wake_ready_jobs=True)
+    execute(shop, commands.ReleaseOrder)
+    drive(shop, lambda: shop.view("o1").fulfillments[1].picking, wake_ready_jobs=True)
+    assert execute(shop, commands.MarkCollected).status is Status.APPLIED
+
+
+def test_cancelling_an_uncollected_order_releases_its_payment_and_stock(shop):
+    submit(shop)
+    execute(shop, commands.MarkReadyForPickup)
+    execute(shop, commands.CancelOrder)
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    assert "Voided" in shop.event_types("o1")
+    assert (shop.stock().on_hand, shop.stock().allocated) == (5, 0)
+    assert emails(shop) == ["order_cancelled"]
+
+
+def test_units_are_backordered_at_the_chosen_store_even_if_another_warehouse_has_them(shop):
+    submit(shop, until="FulfillmentPlanned", pickup_at="store")
+    assert [backorder.warehouse for backorder in shop.view("o1").order.backorders] == ["store"]
+
+
+def test_an_order_for_an_unknown_store_is_held(shop):
+    submit(shop, until="HoldPlaced", pickup_at="elsewhere")
+    assert not shop.view("o1").fulfillments
+
+
+def test_a_store_without_the_pickup_service_is_rejected():
+    with pytest.raises(Refusal, match="pickup_at"):
+        parse_order(json.dumps(ORDER | {"service": "express", "pickup_at": "store"}).encode())

@@ -1,0 +1,141 @@
+"""What support staff use in the dashboard: search, the shop's day, comments and the wording of an order."""
+
+import re
+from datetime import timedelta
+
+from orderwright import Client, commands
+from orderwright.application.time_input import start_of_day
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process import Policy
+from tests.kit.corpus import document
+from tests.kit.examples import CUPS, POT
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.shop import drive
+from tests.kit.web.browser import Browser, ParsedPage
+
+
+def pick(shop, *order_ids):
+    """Process orders until they are on the pick list."""
+    shop.policy = Policy(sender="person")
+    if not shop.workers:
+        shop.worker()
+    drive(
+        shop,
+        lambda: all(any(p.picking for p in shop.view(o).fulfillments.values()) for o in order_ids),
+        wake_ready_jobs=True,
+    )
+
+
+def listed(browser, path):
+    return sorted(
+        link.rpartition("/")[2] for link in browser.page(path).links if re.match("/order/|/warehouse/parcel/", link)
+    )
+
+
+def test_search_finds_order_numbers_and_pasted_tracking_numbers(shop, database, admin):
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("WEB-2001", "2026-000042", "A-7", encode_id("#77"), "B-300", "B-300-R1", "C-55", "5501")
+    pick(shop, "WEB-2001")
+    label = shop.view("WEB-2001").fulfillments[1].tracking
+    for tracking, correct in (("1z 999 aa1 0123", False), ("00340434161094022115", True)):
+        shop.handler.execute(commands.ShipParcel("WEB-2001", tracking=tracking, correct=correct), actor="staff")
+    catch_up(database)
+    pasted = [label, "1Z999AA10123", "\u200e1z-999\u00a0aa1 0123.", "Tracking: 0034 0434 1610 9402 2115"]
+    pasted += ["https://carrier.example/track?lang=en&id=00340434161094022115", "2001", "# \uff12001"]
+    targets = dict.fromkeys(pasted, "/order/WEB-2001") | {"42": "/order/2026-000042", "007": "/order/A-7"}
+    targets |= {"77": "/order/%2377", "300": "/orders?number=300", "55": "/orders?number=55"}
+    targets |= dict.fromkeys(
+        ["001", "2377", "1Z999", "Lovelace", "%", "\0", "9" * 5000, "a@example.com"], "/search-help"
+    )
+    assert {text: admin.post("/search", {"search": text}).headers["Location"] for text in targets} == targets
+    assert listed(admin, "/orders?number=300") == ["B-300", "B-300-R1"]
+    assert listed(admin, "/orders?number=55") == ["C-55"]
+    assert "/orders?id_prefix=55" in admin.page("/orders?number=55").links
+    assert listed(admin, "/search-help") == listed(admin, "/orders?number=999") == []
+
+
+def test_a_search_with_too_many_matches_says_so(shop, database, admin, monkeypatch):
+    monkeypatch.setattr("orderwright.application.orders.order_search.MAX_MATCHES", 2)
+    shop.place("A-1", "B-1", "C-1")
+    catch_up(database)
+    assert "Only the newest" in admin.follow(admin.post("/search", {"search": "1"}))
+    assert listed(admin, "/orders?number=1") == ["B-1", "C-1"]
+
+
+def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_dashboard, monkeypatch):
+    shop.receive("cup")
+    shop.place_lines("old", CUPS)
+    pick(shop, "old")
+    shop.place_lines("yen", CUPS)
+    shop.place("half")
+    shop.place_lines("held", POT)
+    shop.place_lines("gone", POT)
+    pick(shop, "yen", "half")
+    shop.handler.execute(commands.CancelOrder("gone"), actor="staff")
+    drive(shop, lambda: shop.closed("gone") and shop.view("held").order.waits(), wake_ready_jobs=True)
+    shop.handler.execute(commands.HoldOrder("held"), actor="staff")
+    catch_up(database)
+    dashboard = make_dashboard(time_zone="Asia/Tokyo")
+    admin, runtime = Browser(dashboard).open_startup_link(dashboard), dashboard._services.runtime
+    now = shop.view("old").fulfillments[1].due + timedelta(microseconds=1)
+    monkeypatch.setattr(runtime.queries, "now", lambda: now)
+    midnight = start_of_day(now.astimezone(runtime.settings.zone).date(), runtime.settings.zone)
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = %s", midnight)
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = placed_at - interval '1 s' WHERE order_id = 'old'")
+    shop.store.sql("UPDATE order_summary_v1 SET currency = 'JPY' WHERE order_id = 'yen'")
+    tiles = admin.get("/attention").text.partition('aria-label="Today"')[2].partition("</nav>")[0]
+    figures = {
+        ParsedPage(tile).text: listed(admin, ParsedPage(tile).links[0]) for tile in re.findall("<a .*</a>", tiles)
+    }
+    assert figures == {
+        "Orders 4": ["gone", "half", "held", "yen"],
+        "Revenue EUR 79.98": ["half", "held"],
+        "Revenue JPY 1499": ["yen"],
+        "Parcels to ship 3": ["half", "old", "yen"],
+        "Late parcels 1": ["old"],
+        "Backorders 2": ["half", "held"],
+    }
+    assert "must be a currency code" in admin.page("/orders?revenue=%00", 409).text
+
+
+def test_an_order_is_described_in_shop_words(shop, admin):
+    shop.receive("cup")
+    shop.place("o1")
+    shop.worker()
+    drive(shop, lambda: "Delivered" in shop.event_types("o1"), wake_ready_jobs=True)
+    shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    page = admin.get("/order/o1").text
+    headlines = ParsedPage("".join(re.findall("<summary>.*</summary>", page))).text
+    assert not re.findall(r"key |o1\+1|took |Step succeeded|partially", headlines)
+    assert "captured for parcel 1" in headlines
+    assert "Finished (delivered, except for the cancelled units)" in page
+    assert shop.view("o1").order.closed == "partially_delivered"
+
+
+def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runtime, make_dashboard):
+    with Client.connect(database, by="test") as client:
+        client.submit(document(order_id="o1", customer_id="c-1"))
+    text = "<b>Asked</b> for a callback"
+    form = next(values for form, values in admin.page("/order/o1").forms if form["action"] == "/comment/o1")
+    hidden = admin.follow(admin.post("/comment/o1", {**form, "note": text}))
+    assert re.search(r"Comment added · web · \d{4}-", hidden)
+    assert "callback" not in hidden + repr(shop.store.read_orders(["o1"]))
+    assert "already submitted" in admin.follow(admin.post("/comment/o1", {**form, "note": text}))
+    assert text in admin.follow(admin.submit("/order/o1?reveal=1", "/comment/", note="second"))
+    for refused in (" ", "x" * 1001, "card 4242 4242 4242 4242"):
+        assert admin.submit("/order/o1", "/comment/", note=refused).status_code == 409
+    assert shop.event_types("o1").count("CommentAdded") == 2
+
+    shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    catch_up(database)
+    customer = runtime.customers.finder().customer("c-1")
+    assert text in repr(runtime.customers.export().document(customer))
+    runtime.storage.person_keys().destroy(list(customer.owners))
+    restarted = make_dashboard()  # without cached keys
+    admin = Browser(restarted).open_startup_link(restarted)
+    assert "callback" not in admin.page("/order/o1?reveal=1").text
+    assert "was erased" in admin.submit("/order/o1", "/comment/", note="late").text

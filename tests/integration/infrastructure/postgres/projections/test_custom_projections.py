@@ -1,0 +1,268 @@
+"""Custom projections on PostgreSQL: writing, versions, diff, switch, rollback and dependent views."""
+
+from contextlib import closing
+from datetime import timedelta
+from decimal import Decimal
+
+import pytest
+
+from examples.daily_revenue import DailyRevenue
+from orderwright import CommandRefused, Misconfigured, OrderDesk, Projection, StoreUnavailable, Table, events, handles
+from orderwright.application.doctor import installation
+from orderwright.infrastructure.postgres.leases import PostgresLeases
+from orderwright.infrastructure.postgres.projections import (
+    PostgresProjector,
+    PostgresRebuild,
+    partition,
+    status,
+    verify,
+)
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
+from orderwright.infrastructure.postgres.projections.diff import diff
+from orderwright.infrastructure.postgres.projections.install import install
+from orderwright.infrastructure.postgres.projections.table_swap import rollback
+from orderwright.testing import make_event
+from orderwright.workers.projector.replay import Replay
+from tests.kit.docs.command_runner import command_runner
+from tests.kit.event_histories import generate_history, store_events
+from tests.kit.postgres.projections import catch_up, execute
+
+
+class Receipts(Projection):
+    name = "receipts"
+    table = Table("receipts", {"sku": "text", "units": "bigint"}, key=["sku"])
+
+    @handles(events.StockReceived)
+    def received(self, envelope, batch):
+        batch.increment(self.table, sku=envelope.sku, units=envelope.event.quantity)
+
+
+class ReceiptsV2(Receipts):
+    """Renames a SKU, caps the quantities, and adds a column, an index and a table."""
+
+    version = 2
+    table = Table("receipts", {"sku": "text", "order": "text", "units": "bigint"}, key=["sku"], indexes=[["units"]])
+    seen = Table("warehouses_seen", {"warehouse": "text"}, key=["warehouse"])
+
+    @handles(events.StockReceived)
+    def received(self, envelope, batch):
+        batch.increment(self.table, sku=envelope.sku.replace("old", "new"), units=min(envelope.event.quantity, 5))
+        batch.upsert(self.seen, warehouse=envelope.warehouse)
+
+
+class Failing(Receipts):
+    @handles(events.StockReceived)
+    def check(self, envelope, batch):
+        if envelope.sku == "bad":
+            raise ValueError("unexpected SKU")
+
+
+def receive(dsn, **units):
+    store_events(dsn, [(f"stock-MAIN+{sku}", make_event(events.StockReceived, quantity=n)) for sku, n in units.items()])
+
+
+def replay(dsn, model, **options):
+    (outcome,) = Replay(PostgresRebuild(dsn, [model], **options)).run()
+    assert not outcome.reason, outcome.traceback
+    return outcome
+
+
+def units(dsn, relation="receipts"):
+    return dict(execute(dsn, f"SELECT sku, units FROM {relation}"))
+
+
+def finding(dsn):
+    return next(installation.projections(status(dsn, ["receipts"]), PostgresLeases(dsn).rows))
+
+
+def test_doctor_warns_until_a_projector_holds_the_lease(database):
+    install(database, Receipts())
+    assert finding(database).state == "warn"
+    leases, duration = PostgresLeases(database), timedelta(minutes=1)
+    owner = leases.register("projector", duration)
+    leases.acquire("projector:receipts", owner, duration)
+    assert finding(database).state == "ok"
+    leases.unregister(owner)
+
+
+def test_a_version_mismatch_is_reported_and_cleared_without_new_events(database):
+    receive(database, cup=1)
+    install(database, Receipts())
+    with closing(PostgresProjector(database, [Receipts()])) as projector:
+        projector.advance()
+        replay(database, ReceiptsV2())
+        projector.advance()
+    assert "restart the projector with version 2" in finding(database).fix
+    catch_up(database, models=[ReceiptsV2()])
+    assert [(line.state, line.position) for line in status(database, ["receipts"])] == [("running", 1)]
+
+
+def test_every_column_type_round_trips_and_skus_are_decoded(database):
+    class Toggle(Projection):
+        name = "toggle"
+        kinds = ("text", "bigint", "integer", "numeric", "double precision", "boolean", "date", "timestamptz")
+        table = Table("user", dict(zip("abcdefghij", (*kinds, "text[]", "jsonb"), strict=True)), key=list("abcdefgh"))
+
+        @handles(events.StockReceived)
+        def received(self, envelope, batch):
+            at = envelope.event.at
+            key = dict(zip("abcdefgh", (envelope.sku, 1, 2, Decimal("1.50"), 3, True, at.date(), at), strict=True))
+            if row := batch.get(self.table, **key):
+                assert row == key | {"i": ["x"], "j": {"a": [1]}}
+                batch.delete(self.table, **key)
+            else:
+                batch.upsert(self.table, **key, i=("x",), j={"a": (1,)})
+
+    receive(database, cup=1, **{"%231": 1})
+    receive(database, cup=1)
+    replay(database, Toggle(), page=1)
+    assert execute(database, 'SELECT a FROM "user"') == [("#1",)]
+    assert verify(database, [Toggle()]) == []
+
+
+@pytest.mark.parametrize("relation", ["receipts", "report"])
+def test_diff_switch_and_rollback_with_a_running_projector(database, relation):
+    install(database, Receipts())
+    if relation == "report":
+        execute(database, "CREATE VIEW report AS TABLE receipts; CREATE MATERIALIZED VIEW saved AS TABLE receipts")
+    with closing(PostgresProjector(database, [Receipts()])) as projector:
+        receive(database, same=1, old=2)
+        projector.advance()
+        receive(database, capped=9)
+        replay(database, ReceiptsV2(), build_only=True)
+        projector.advance()
+        receive(database, late=1)
+        changed, added = diff(database, ReceiptsV2())
+        assert (changed.position, changed.added, changed.removed, changed.changed) == (3, 1, 1, 1)
+        assert (changed.columns_added, added.added) == (["order"], 1)
+
+        assert replay(database, ReceiptsV2(), resume="required").resumed_from == 3
+        receive(database, same=1)
+        (stop,) = projector.advance().stopped
+        assert "are version 2, but the running code is version 1" in stop.reason
+        assert units(database, relation) == {"same": 1, "new": 2, "capped": 5, "late": 1}
+
+        catch_up(database, models=[ReceiptsV2()])
+        projector.advance()  # now idle at the newest event
+        result = rollback(database, ReceiptsV2())
+        assert (result.version, result.position, result.caught_up) == (1, 3, False)
+        projector.advance()
+    assert units(database, relation) == {"same": 2, "old": 2, "capped": 9, "late": 1}
+    assert execute(database, "SELECT to_regclass('warehouses_seen')") == [(None,)]
+    with pytest.raises(CommandRefused, match="no previous tables"):
+        rollback(database, Receipts())
+
+
+def test_rollback_with_the_earlier_code_catches_up_first(database):
+    receive(database, cup=9)
+    replay(database, Receipts())
+    receive(database, cup=9)
+    replay(database, ReceiptsV2())
+    assert rollback(database, Receipts()).caught_up
+    assert units(database) == {"cup": 18}
+
+
+def test_a_build_from_other_code_is_neither_resumed_nor_switched_to(database):
+    receive(database, cup=9)
+    replay(database, Receipts(), build_only=True)
+    execute(database, "UPDATE projection_versions SET fingerprint = 'before an edit'")
+    with pytest.raises(CommandRefused, match="has rebuilt tables from different code"):
+        replay(database, Receipts(), resume="required")
+    assert replay(database, Receipts()).resumed_from == 0
+    assert units(database) == {"cup": 9}
+
+
+def test_a_switch_names_the_view_or_foreign_key_that_it_would_break(database):
+    receive(database, cup=9)
+    replay(database, ReceiptsV2())
+    execute(database, "CREATE VIEW report AS TABLE receipts")
+    with pytest.raises(CommandRefused, match="view report depends on column order"):
+        replay(database, Receipts())
+    execute(database, "DROP VIEW report; CREATE TABLE notes (sku text REFERENCES receipts ON DELETE CASCADE)")
+    with pytest.raises(CommandRefused, match="foreign key notes_sku_fkey on notes"):
+        replay(database, Receipts())
+    assert units(database) == {"cup": 5}
+
+
+def test_a_key_can_change_under_a_view(database):
+    class ByUnits(Receipts):
+        version = 2
+        table = Table("receipts", Receipts.table.columns, key=["sku", "units"])
+
+    receive(database, cup=1)
+    receive(database, cup=2)
+    replay(database, Receipts())
+    execute(database, "CREATE VIEW report AS TABLE receipts")
+    replay(database, ByUnits())
+    assert sorted(execute(database, "TABLE report")) == [("cup", 1), ("cup", 2)]
+
+
+def test_unsafe_changes_are_rejected(database):
+    class TakesEvents(ReceiptsV2):
+        seen = Table("events", {"warehouse": "text"}, key=["warehouse"])
+
+    class SameVersion(ReceiptsV2):
+        version = 1
+
+    for _ in ("new", "installed"):
+        with pytest.raises(Misconfigured, match="table name events is already in use"):
+            replay(database, TakesEvents())
+        install(database, Receipts())
+    with pytest.raises(CommandRefused, match="increase `version` to 2"):
+        replay(database, SameVersion())
+    with pytest.raises(Misconfigured, match="only built-in projections"):
+        partition(database, 2, [DailyRevenue()])
+
+
+def test_a_built_in_projection_with_a_view_and_uneven_partitions_switches_and_rolls_back(database):
+    model, history = READ_MODELS["stock_levels"], generate_history(41, 80).appended
+    execute(database, "CREATE VIEW report AS TABLE stock_levels_v1")
+    partition(database, 2, [model])
+    store_events(database, history[:30])
+    catch_up(database, models=[model])
+    store_events(database, history[30:])
+    with closing(PostgresProjector(database, [model], guard=lambda *_: None)) as projector:
+        projector.advance({"stock_levels/1": None})
+    replay(database, model, build_only=True)
+    assert [table.examples for table in diff(database, model)] == [[]] * len(model.tables)
+    replay(database, model)
+    rows = sorted(execute(database, "TABLE report"))
+    assert rollback(database, model).position == len(history)
+    assert sorted(execute(database, "TABLE report")) == rows != []
+    assert verify(database, [model]) == []
+
+
+def test_a_failing_handler_stops_only_its_projection_until_it_is_fixed(database, tmp_path):
+    receive(database, good=1, bad=2, later=3)
+    install(database, Failing())
+    catch_up(database, models=[Failing(), "stock_levels"])
+    assert units(database) == {"good": 1}
+    with command_runner(tmp_path, database) as shell, OrderDesk.connect() as desk:
+        stderr = shell.call("projections", "status")[2]
+        assert "StockReceived in stock-MAIN+bad (event 1 of the stream, position 2)" in stderr
+        assert "fix the handler and restart the projector" in finding(database).fix
+        assert 'raise ValueError("unexpected SKU")' in stderr
+        assert desk.wait_for_projection("stock_levels") == 3
+        with pytest.raises(CommandRefused, match="unexpected SKU"):
+            desk.wait_for_projection("receipts", timeout_s=0)
+        with pytest.raises(StoreUnavailable, match="at position 3, not 4"):
+            desk.wait_for_projection("stock_levels", 4, timeout_s=0)
+    catch_up(database, models=[Receipts()])
+    assert [(line.state, line.traceback) for line in status(database, ["receipts"])] == [("running", "")]
+
+
+def test_the_setting_adds_a_projection_and_drop_removes_it(database, tmp_path):
+    receive(database, cup=1)
+    with command_runner(tmp_path, database) as shell:
+        shell.run("export ORDERWRIGHT_PROJECTIONS=missing:Receipts")
+        assert "missing:Receipts cannot be loaded" in shell.call("replay")[2]
+        shell.run(f"export ORDERWRIGHT_PROJECTIONS={__name__}:Receipts\norderwright migrate up")
+        assert units(shell.run("orderwright config database-url").strip()) == {}
+        assert shell.json("replay", "receipts")[0]["rows"] == 1
+        assert "receipts is still version 1" in shell.call("replay", "receipts")[2]
+        for command in ("status", "wait"):
+            assert "restart the projector" in shell.call("projections", command, "receipts")[2]
+        assert "receipts, because it is in use" in shell.call("projections", "drop", "receipts")[2]
+        shell.run("export ORDERWRIGHT_PROJECTIONS=\norderwright projections drop receipts")
+    assert [line.name for line in status(database)] == list(READ_MODELS)
+    assert execute(database, "SELECT to_regclass('receipts')") == [(None,)]

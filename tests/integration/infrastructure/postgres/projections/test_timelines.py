@@ -1,0 +1,53 @@
+"""Tests backward compatibility after the `order_timeline` table was replaced by reading events directly."""
+
+import psycopg
+
+from orderwright.application.projections import order_timeline
+from orderwright.application.projections.envelope import make_envelope
+from orderwright.infrastructure.postgres.projections import PostgresRebuild, partition, status, verify
+from tests.kit.event_histories import generate_history, store_events
+from tests.kit.paths import ROOT
+from tests.kit.postgres.projections import NAMES, catch_up, execute, queries
+
+MIGRATION = next((ROOT / "migrations").glob("*_timelines_from_events.sql"))
+NAME = ["order_timeline"]
+FORMER_TABLE = """
+CREATE TABLE order_timeline_v1 (
+    order_id text, position bigint, at timestamptz, stream text, version integer, type text, summary text);
+INSERT INTO checkpoints (name, position, partitions)
+    VALUES ('order_timeline', NULL, 2), ('order_timeline/0', 7, 2), ('order_timeline/1', 7, 2)"""
+
+
+def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -> None:
+    execute(database, FORMER_TABLE)
+    store_events(database, generate_history(83, 60).appended)
+    catch_up(database)
+    with psycopg.connect(database, autocommit=True) as connection:
+        connection.execute(MIGRATION.read_bytes())
+    assert execute(database, "SELECT to_regclass('order_timeline_v1')") == [(None,)]
+    assert {name for (name,) in execute(database, "SELECT name FROM checkpoints")} == set(NAMES)
+    assert verify(database) == []
+
+
+def test_timeline_matches_the_rows_of_the_former_table(database: str) -> None:
+    history = generate_history(84, 300).appended
+    store_events(database, history)
+    rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
+    envelopes = [
+        make_envelope(at, stream, n, event, time)
+        for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)
+    ]
+    stored = order_timeline.project(envelope for envelope in envelopes if envelope.category != "stock")
+    read = queries(database)
+    for order_id in {row[0] for row in stored}:
+        entries = [
+            (e.order_id, e.position, e.at, e.stream, e.version, e.type, e.summary) for e in read.timeline(order_id)
+        ]
+        assert entries == [row for row in stored if row[0] == order_id]
+
+
+def test_retired_projection_name_is_accepted_and_ignored(database: str) -> None:
+    assert (status(database, NAME), partition(database, 4, NAME), verify(database, NAME)) == ([], [], [])
+    with PostgresRebuild(database, NAME) as rebuild:
+        assert len(set(rebuild.fill())) == 1
+        assert rebuild.switch() == []

@@ -1,0 +1,49 @@
+"""Tests of pausing and resuming steps on a running worker and relay."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+from orderwright.domain.process.core.jobs import Step
+from orderwright.workers.relay.relay import Relay, RelaySettings
+from tests.integration.workers.step_worker.test_limited_services import rows
+from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, step_once
+
+NO_DELAY = timedelta(0)
+
+
+def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> None:
+    shop.place("o1", "o2")
+    worker = shop.worker(sweep=NO_DELAY, paused=frozenset({Step.AUTHORIZE}))
+    wakeups: list[tuple[str, str]] = []
+    relay = Relay(shop.store, wakeups.extend, lambda _step: None, RelaySettings())
+    relay.pause(frozenset({Step.AUTHORIZE}))
+    shop.wake(worker, "o1", "o2")
+    pending = loop_until(lambda: len(rows(shop, Step.AUTHORIZE)) == 2)
+    while pending():
+        step_once(worker)
+    expedite_runs(shop)
+    shop.wake(worker, "o1", "o2")
+    for _ in range(3):
+        step_once(worker)
+        relay.poll()
+    assert rows(shop, Step.AUTHORIZE) == [("ready", 0, None)] * 2
+    assert not any(step == Step.AUTHORIZE for step, _ in wakeups)
+    relay.pause(frozenset())
+    relay.poll()
+    assert sum(step == Step.AUTHORIZE for step, _ in wakeups) == 2
+
+
+def test_step_resumes_after_settings_change(shop: PostgresShop) -> None:
+    shop.place("o1")
+    worker = shop.worker(sweep=NO_DELAY, paused=frozenset(Step))
+    expedite_runs(shop)
+    shop.wake(worker, "o1")
+    for _ in range(3):
+        step_once(worker)
+    assert rows(shop, Step.RISK) == [("ready", 0, None)]
+    worker.apply_settings(replace(worker.loop.settings, paused=frozenset()))
+    pending = loop_until(lambda: rows(shop, Step.RISK) == [])
+    while pending():
+        step_once(worker)
+    expedite_runs(shop)
+    drive(shop, lambda: "Authorized" in shop.event_types("o1"))

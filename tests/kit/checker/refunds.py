@@ -1,0 +1,78 @@
+"""Refund invariant (K40): every refund was approved, is covered by a capture, and is paid once."""
+
+from collections import Counter
+
+from tests.kit.checker.evidence import Evidence, Row
+from tests.kit.checker.reference_model import OrderModel, fold
+from tests.kit.checker.restores import confirmed_refunds, is_among, lost_calls
+from tests.kit.checker.verdict import Findings
+
+
+def refunds_are_exact(evidence: Evidence) -> Findings:
+    """Check refunds against the events after each approval, and against the gateway's ledger."""
+    for order_id, events in evidence.orders.items():
+        model = OrderModel(order_id)
+        for event in events:
+            model.apply(event)
+            if event.type == "RefundPromised":
+                yield from ((order_id, f"{problem} at {event.position}") for problem in _excess_refunds(model))
+    yield from _compare_with_ledger(evidence)
+    yield from _unpaid_refunds(evidence)
+
+
+def _excess_refunds(model: OrderModel) -> list[str]:
+    """Report parcels whose approved refunds, excluding withdrawn ones, exceed the captured amount."""
+    approved, captured = Counter[str](), model.captured | model.surcharges
+    for (_, parcel), share in model.refunds.items():
+        approved[parcel] += share.amount if share.state != "withdrawn" else 0
+    return [
+        f"approved refunds of {amount} exceed the {captured.get(parcel, 0)} captured for {parcel}"
+        for parcel, amount in approved.items()
+        if amount > captured.get(parcel, 0)
+    ]
+
+
+def _compare_with_ledger(evidence: Evidence) -> Findings:
+    """Check that no capture is over-refunded, each share is refunded once, and each refund has an event."""
+    captures = {row["reference"]: row for row in evidence.ledger_rows("captures")}
+    by_reference = {event.data["reference"]: event.data for event in evidence.of_type("Refunded")}
+    failed_later = {event.data["key"] for event in evidence.of_type("RefundBounced")}
+    refunded, runs, lost = Counter[str](), Counter[str](), lost_calls(evidence, "refund")
+    confirmed = confirmed_refunds(evidence)
+    for row in evidence.ledger_rows("refunds"):
+        refunded[row["capture"]] += 0 if row.get("failed") else row["amount"]
+        run = row["key"].rpartition(":")[0]
+        runs[run] += row["key"] not in failed_later and not (is_among(row, lost) and run in confirmed)
+        recorded = by_reference.pop(row["reference"], None)
+        if recorded is not None and not _matches(row, recorded):
+            yield (
+                row["reference"],
+                f"is {row['amount']} {row['currency']} under {row['key']}, the event says {recorded}",
+            )
+        if recorded is None and not is_among(row, lost) and not _is_in_flight(evidence, row):
+            yield row["reference"], f"refunded {row['amount']} for {row['order_id']} without an event"
+    for reference, amount in refunded.items():
+        if amount > captures[reference]["amount"]:
+            yield reference, f"captured {captures[reference]['amount']} but refunded {amount}"
+    yield from ((run, f"was refunded {count} times") for run, count in runs.items() if count > 1)
+    yield from ((reference, "is not in the gateway's ledger") for reference in by_reference)
+
+
+def _matches(row: Row, recorded: Row) -> bool:
+    amount = {"amount": row["amount"], "currency": row["currency"]}
+    order_id = recorded["fulfillment_id"].partition("+")[0]
+    return (recorded["key"], recorded["amount"], order_id) == (row["key"], amount, row["order_id"])
+
+
+def _is_in_flight(evidence: Evidence, row: Row) -> bool:
+    """Return whether the response to this refund is still outstanding."""
+    return fold(row["order_id"], evidence.orders.get(row["order_id"], [])).refunding == row["key"]
+
+
+def _unpaid_refunds(evidence: Evidence) -> Findings:
+    """Check that every approved refund is paid, has a job, or is a dead letter."""
+    with_refund_job = {row["order_id"] for row in evidence.rows("step_runs") if row["step"] == "refund"}
+    for order_id, events in evidence.orders.items():
+        for (number, parcel), share in fold(order_id, events).refunds.items():
+            if share.state in ("owed", "refused", "bounced") and order_id not in with_refund_job:
+                yield order_id, f"owes {share.amount} of refund {number} for {parcel} but has no refund job"

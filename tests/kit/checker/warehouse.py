@@ -1,0 +1,105 @@
+"""Warehouse invariant (K41): a parcel ships once, and a held or cancelled parcel never ships unrecorded.
+
+An order also avoids a warehouse that refused it, until an operator releases the hold that follows.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from tests.kit.checker.evidence import Event, Evidence, Row, split_fulfillment
+from tests.kit.checker.reference_model import SHIPPED_STATES, OrderModel, fold
+from tests.kit.checker.verdict import Findings
+
+
+def parcels_ship_once(evidence: Evidence) -> Findings:
+    for order_id, events in evidence.orders.items():
+        model = OrderModel(order_id)
+        for event in events:
+            yield from (
+                (event.subject, f"{event.type} at {event.position} {problem}")
+                for problem in _precondition_violations(event, model)
+            )
+            if event.type == "FulfillmentPlanned" and model.is_incomplete() and not model.holds:
+                yield from _picks_that_must_wait(event, model, events)
+            model.apply(event)
+    yield from _compare_with_ledger(evidence)
+    for order_id, events in evidence.orders.items():
+        yield from ((order_id, problem) for problem in _routing_violations(order_id, events))
+
+
+def _routing_violations(order_id: str, events: Sequence[Event]) -> Iterator[str]:
+    """Check that only a recorded refusal excludes a warehouse, and that no plan uses what is excluded."""
+    model, excluded, refused = OrderModel(order_id), set[tuple[str, str]](), set[str]()
+    for event in events:
+        data = event.data
+        if event.type in ("PickRefused", "PickStarted"):
+            (refused.add if event.type == "PickRefused" else refused.discard)(event.subject)
+        elif event.type == "AssignmentReduced" and "excludes" in data:
+            if data["excludes"] == "warehouse" and data["fulfillment_id"] not in refused:
+                yield f"{data['fulfillment_id']} is routed again at {event.position} without a refusal"
+            skus = [item["sku"] for item in data["units"]] if data["excludes"] == "skus" else [""]
+            excluded |= {(model.assigned[data["fulfillment_id"]]["warehouse"], sku) for sku in skus}
+        elif event.type == "HoldReleased" and data["reason"] == "NO_WAREHOUSE":
+            excluded.clear()
+        elif event.type == "FulfillmentCreated" and _is_excluded(data, excluded, model):
+            yield f"{event.subject} is planned at {data['warehouse']}, which could not ship it before"
+        model.apply(event)
+
+
+def _is_excluded(created: Row, excluded: set[tuple[str, str]], model: OrderModel) -> bool:
+    """A parcel may still take over units that were removed from another parcel of its warehouse."""
+    warehouse, skus = created["warehouse"], ["", *(item["sku"] for item in created["units"])]
+    others = [parcel for parcel in model.parcels.values() if parcel.warehouse == warehouse]
+    takes_over = any(parcel.state != "stood_down" and (parcel.removed or parcel.surplus) for parcel in others)
+    return not takes_over and any((warehouse, sku) in excluded for sku in skus)
+
+
+def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
+    if event.type == "PickStarted" and (model.holds or model.cancelling or model.outcome):
+        yield "while the order is held, cancelled or closed"
+    if event.type in ("PickStarted", "HandOverStarted") and model.is_incomplete():
+        yield "while the ship-complete order is missing units"
+    if event.type in ("PickStarted", "HandOverStarted") and model.owed_surplus():
+        yield "while units that the order has yet to ship have already left"
+    if event.type in ("PickStarted", "HandOverStarted") and model.parcel_of(event).outdated_label:
+        yield "with a label that was bought for other contents"
+    is_stopped = model.holds or model.cancelling or model.editing or model.address_changed
+    if event.type == "StandDownStarted" and not is_stopped:
+        has_surplus = any(parcel.surplus for parcel in model.parcels.values())
+        if not (has_surplus or model.is_incomplete()):
+            yield "without a hold, cancellation, edit, address change, surplus or missing unit"
+
+
+def _picks_that_must_wait(plan: Event, model: OrderModel, events: list[Event]) -> Findings:
+    """Check that a `ship-complete` order withdraws its picks before it plans missing units, except in a split."""
+    if any(e.type == "UnitsSplitOff" and e.meta["command_id"] == plan.meta["command_id"] for e in events):
+        return
+    refused = {event.subject for event in events if event.type == "StandDownRefused"}
+    for parcel in model.parcels.values():
+        if parcel.state == "picking" and parcel.fulfillment_id not in refused:
+            yield parcel.fulfillment_id, f"is still picked at {plan.position}, although its order is missing units"
+
+
+def _compare_with_ledger(evidence: Evidence) -> Findings:
+    """Check in the warehouse's ledger that each parcel is picked once and that its state matches the events."""
+    cancelled = {row["reference"] for row in evidence.ledger_rows("stand_downs")}
+    picks = [row for row in evidence.ledger_rows("picks") if row["reference"] not in cancelled]
+    complete = [row for row in picks if row["missing"] == "[]"]
+    for name, count in Counter(row["fulfillment_id"] for row in complete).items():
+        if count > 1:
+            yield name, f"has {count} active picks"
+    keys = Counter(row["key"] for row in evidence.ledger_rows("picks"))
+    yield from ((key, f"was picked {count} times") for key, count in keys.items() if count > 1)
+    for row in picks:
+        yield from _check_pick(evidence, row)
+
+
+def _check_pick(evidence: Evidence, row: Row) -> Findings:
+    order_id, number = split_fulfillment(row["fulfillment_id"])
+    parcel = fold(order_id, evidence.orders.get(order_id, [])).parcels.get(number)
+    if parcel is None:
+        yield row["reference"], f"belongs to {row['fulfillment_id']}, a parcel that does not exist"
+    elif row["missing"] == "[]" and parcel.state == "stood_down":
+        yield row["fulfillment_id"], "was cancelled, but the warehouse was not notified"
+    elif row["missing"] == "[]" and row["shipped_at"] is None and parcel.state in SHIPPED_STATES:
+        yield row["fulfillment_id"], "is recorded as shipped but is still in the warehouse"

@@ -1,0 +1,140 @@
+"""Job queue contract tests for jobs suspected of crashing workers, outage accounting and rebuilding missing jobs."""
+
+from datetime import timedelta
+from typing import Any
+
+import pytest
+
+from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
+from tests.kit.contracts.job_queue import ALL_STEPS, WorkerFixtures
+from tests.kit.contracts.store_helpers import HOUR, Advance, Store, claim, enqueue, row, run_key, settle
+
+
+class PoisonJobContract(WorkerFixtures):
+    """Runs that repeatedly crash their workers, and attempts lost to an outage."""
+
+    def test_job_with_two_crashes_is_claimed_only_as_a_poison_suspect(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        enqueue(store, run_key("o1"), run_key("o2"))
+        crash(store, advance, run_key("o1"), times=1)
+        assert store.claim_suspect(ALL_STEPS, holder) is None
+        crash(store, advance, run_key("o1"), times=1)
+        assert store.has_overdue_suspects(ALL_STEPS, HOUR / 2)
+        assert not store.has_overdue_suspects(ALL_STEPS, 3 * HOUR)
+        assert not store.has_overdue_suspects([Step.RISK], HOUR / 2)
+        assert list(store.take_due_wakeups(9, ALL_STEPS)) == [(Step.LABEL, "o2")]
+        assert [run.key for run in store.claim(["o1", "o2"], ALL_STEPS, holder)] == [run_key("o2")]
+        assert list(store.claim_due(9, ALL_STEPS, holder)) == list(store.claim_oldest(9, ALL_STEPS, holder)) == []
+        assert store.claim_suspect([Step.RISK], holder) is None
+        suspect = store.claim_suspect(ALL_STEPS, holder)
+        assert suspect is not None
+        assert (suspect.key, suspect.attempts, suspect.crashes) == (run_key("o1"), 1, 2)
+        assert store.claim_suspect(ALL_STEPS, holder) is None
+
+    def test_poison_suspects_are_claimed_one_at_a_time(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        enqueue(store, run_key("o1"), run_key("o2"))
+        for key in (run_key("o1"), run_key("o2")):
+            crash(store, advance, key, times=2)
+        claimed = [store.claim_suspect(ALL_STEPS, holder), store.claim_suspect(ALL_STEPS, holder)]
+        assert {run.key for run in claimed if run} == {run_key("o1"), run_key("o2")}
+
+    @pytest.mark.parametrize(
+        ("options", "crashes"), [({}, 0), ({"keep_attempt": False}, 0), ({"parked_on": "carrier"}, 2)]
+    )
+    def test_recording_a_result_resets_the_crash_count_unless_parked(
+        self, store: Store, advance: Advance, holder: LeaseOwner, options: dict[str, Any], crashes: int
+    ) -> None:
+        enqueue(store, run_key())
+        crash(store, advance, run_key(), times=2)
+        suspect = store.claim_suspect(ALL_STEPS, holder)
+        assert suspect is not None
+        settle(store, suspect, "ready", **options)
+        stored = row(store, run_key())
+        assert stored is not None
+        assert stored.crashes == crashes
+
+    def test_graceful_release_does_not_count_as_a_crash(
+        self, store: Store, holder: LeaseOwner, other: LeaseOwner
+    ) -> None:
+        enqueue(store, run_key("o1"), run_key("o2"))
+        claim(store, run_key("o1"), holder)
+        store.release_untracked(holder.id, [])
+        claim(store, run_key("o2"), holder)
+        store.release(holder)
+        assert [claim(store, run_key(order_id), other).crashes for order_id in ("o1", "o2")] == [0, 0]
+
+    def test_claim_oldest_takes_due_jobs_in_order_without_a_grace_period(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        for order_id in ("o1", "o2", "o3"):
+            enqueue(store, run_key(order_id))
+            advance(HOUR)
+        enqueue(store, run_key("o4"), run_key("o5", Step.RISK))
+        enqueue(store, run_key("o6"), due=store.now() + HOUR)
+        settle(store, claim(store, run_key("o2"), holder), "ready", parked_on="carrier")
+        assert {run.key.order_id for run in store.claim_oldest(2, [Step.LABEL], holder)} == {"o1", "o2"}
+        assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder)} == {"o3", "o4"}
+
+    def test_attempts_that_failed_in_an_outage_are_restored(
+        self, store: Store, advance: Advance, holder: LeaseOwner
+    ) -> None:
+        enqueue(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
+        settle(store, claim(store, run_key("o1"), holder), "ready")
+        advance(HOUR)
+        for key in [run_key("o1"), run_key("o1"), run_key("o2", Step.RISK)]:
+            settle(store, claim(store, key, holder), "ready")
+        running = claim(store, run_key("o1"), holder)
+        assert store.restore_attempts([Step.LABEL], store.now() - HOUR / 2) == 1
+        assert store.restore_attempts([Step.LABEL], store.now() - HOUR / 2) == 0
+        stored = row(store, run_key("o1"))
+        assert stored is not None
+        assert (stored.state, stored.attempts) == ("running", running.attempts - 2)
+        assert claim(store, run_key("o2", Step.RISK), holder).attempts == 2
+
+    def test_outage_time_is_excluded_from_failure_age(self, store: Store, advance: Advance, holder: LeaseOwner) -> None:
+        enqueue(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
+        for key in (run_key("o1"), run_key("o2", Step.RISK)):
+            settle(store, claim(store, key, holder), "ready")
+        advance(30 * HOUR)
+        now = store.now()
+        assert store.exclude_outage_time([Step.LABEL], now - 29 * HOUR, now) == 1
+        assert store.exclude_outage_time([Step.LABEL], now - 29 * HOUR, now) == 0
+        assert failure_age(store, claim(store, run_key("o1"), holder)) < 2 * HOUR
+        assert failure_age(store, claim(store, run_key("o2", Step.RISK), holder)) >= 30 * HOUR
+
+
+def failure_age(store: Store, run: Job) -> timedelta:
+    """Return the time since the run's first counted failure."""
+    assert run.failing_since is not None
+    return store.now() - run.failing_since
+
+
+def crash(store: Store, advance: Advance, key: JobKey, *, times: int) -> None:
+    """Simulate workers that crash while holding the run."""
+    for _ in range(times):
+        worker = store.register("crashing worker", HOUR)
+        assert [run.key for run in store.claim([key.order_id], [key.step], worker)] == [key]
+        advance(2 * HOUR)
+        assert store.requeue_orphans() == 1
+        advance(HOUR)
+
+
+class RebuildContract(WorkerFixtures):
+    """Rebuilding the job queue from events."""
+
+    def test_rebuild_inserts_only_missing_jobs(self, store: Store, holder: LeaseOwner) -> None:
+        enqueue(store, run_key("o1"))
+        claim(store, run_key("o1"), holder)
+        before = store.runs()
+        timer = DesiredJob(run_key("o3"), store.now() + HOUR)
+        assert store.enqueue_missing([DesiredJob(run_key("o1")), DesiredJob(run_key("o2")), timer]) == 2
+        assert store.runs("o1") == before
+        assert store.enqueue_missing([DesiredJob(run_key("o2"))]) == 0
+
+    def test_rebuilt_due_job_gets_an_immediate_wakeup(self, store: Store) -> None:
+        store.enqueue_missing([DesiredJob(run_key("o1")), DesiredJob(run_key("o2"), store.now() + HOUR)])
+        assert list(store.take_due_wakeups(9, ALL_STEPS)) == [(Step.LABEL, "o1")]

@@ -1,0 +1,260 @@
+"""A fork server that imports Orderwright once and forks a child for each command a test runs.
+
+Interpreter startup and imports dominate the run time of short-lived processes; forking pays that cost once. The server
+opens no connections, so each child has its own. When its standard input closes, the server kills its children and
+exits.
+
+    child = fork_server().start(["worker"], environment={...}, folder=path, log=path / "worker.log")
+    child.kill(); child.wait(5)  # as with subprocess.Popen
+"""
+
+import faulthandler
+import gc
+import importlib
+import json
+import os
+import selectors
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from queue import Empty, SimpleQueue
+from typing import Any
+
+from tests.kit.faults.clocks import CLOCK_ENV, follow
+from tests.kit.faults.network_namespace import NAMESPACE_ENV, enter
+from tests.kit.paths import ROOT
+
+START_TIMEOUT_S = 60.0
+PRELOADED = (
+    *(
+        "orderwright.entrypoints.cli.registry",
+        "orderwright.entrypoints.bootstrap",
+        "orderwright.application.intake.submit_file",
+        "orderwright.application.intake.accept",
+        "orderwright.workers.intake.consumer",
+    ),
+    *(
+        "orderwright.infrastructure.simulator.server",
+        "orderwright.application.engine.job_queue_repair",
+        "orderwright.application.doctor",
+        "orderwright.infrastructure.postgres.projections",
+    ),
+    *(
+        "orderwright.infrastructure.postgres.projections.rebuild",
+        "orderwright.infrastructure.messaging.amqp_connection",
+    ),
+    *("orderwright.infrastructure.messaging.pgmq_connection", "rich.progress", "tests.kit.checker.observer"),
+)
+
+
+class Child:
+    """A forked process; the part of `subprocess.Popen` that tests use."""
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        self.returncode: int | None = None
+        self._ended = threading.Event()
+
+    def poll(self) -> int | None:
+        return self.returncode
+
+    def wait(self, timeout: float | None = None) -> int:
+        if not self._ended.wait(timeout):
+            raise subprocess.TimeoutExpired(f"child {self.pid}", timeout or 0.0)
+        assert self.returncode is not None
+        return self.returncode
+
+    def send_signal(self, number: int) -> None:
+        if self.returncode is None:
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+
+    def kill(self) -> None:
+        self.send_signal(signal.SIGKILL)
+
+    def end(self, code: int) -> None:
+        """Record the exit code that the fork server reported."""
+        self.returncode = code
+        self._ended.set()
+
+
+class ForkServer:
+    """A thread-safe handle to a fork server process."""
+
+    def __init__(self, log: Path) -> None:
+        with log.open("ab") as errors:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "tests.kit.faults.fork_server"],
+                cwd=ROOT,
+                env={name: value for name, value in os.environ.items() if not name.startswith(("PG", "ORDERWRIGHT_"))},
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=errors,
+            )
+        self._lock = threading.Lock()
+        self._started: SimpleQueue[Child] = SimpleQueue()
+        self._children: dict[int, Child] = {}
+        threading.Thread(target=self._listen, name="fork-server", daemon=True).start()
+
+    def start(
+        self,
+        arguments: Sequence[str],
+        *,
+        environment: Mapping[str, str],
+        folder: Path,
+        log: Path,
+        errors: Path | None = None,
+    ) -> Child:
+        """Run Orderwright with these arguments. Append stdout to `log`, and stderr to `errors` or else `log`."""
+        files = {"log": str(log), "errors": str(errors or log)}
+        request = {"argv": list(arguments), "env": dict(environment), "cwd": str(folder), **files}
+        assert self._process.stdin is not None
+        with self._lock:
+            self._process.stdin.write(json.dumps(request).encode() + b"\n")
+            self._process.stdin.flush()
+            try:
+                return self._started.get(timeout=START_TIMEOUT_S)
+            except Empty:
+                raise RuntimeError("the fork server did not respond; see its log") from None
+
+    def close(self) -> None:
+        """Stop the server and kill its remaining children."""
+        assert self._process.stdin is not None
+        with suppress(OSError):
+            self._process.stdin.close()
+        self._process.wait(20)
+
+    def _listen(self) -> None:
+        assert self._process.stdout is not None
+        for line in self._process.stdout:
+            report = json.loads(line)
+            if "started" in report:
+                child = self._children[report["started"]] = Child(report["started"])
+                self._started.put(child)
+            else:
+                self._children.pop(report["ended"]).end(report["code"])
+
+
+@cache
+def fork_server() -> ForkServer:
+    """Return the shared fork server, which exits with this process."""
+    return ForkServer(Path(tempfile.gettempdir()) / "orderwright-fork-server.log")
+
+
+class _Forker:
+    """The server loop: read requests, fork and report exits. In a child, `serve` returns the request."""
+
+    def __init__(self) -> None:
+        self._buffer = b""
+        self._open = True
+        self._child_pids: set[int] = set()
+        self._wakeup_reader, writer = socket.socketpair()
+        self._wakeup_writer = writer
+        self._wakeup_reader.setblocking(False)
+        writer.setblocking(False)
+        signal.signal(signal.SIGCHLD, lambda *_: None)
+        signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
+        self._selector = selectors.DefaultSelector()
+        self._selector.register(0, selectors.EVENT_READ)
+        self._selector.register(self._wakeup_reader, selectors.EVENT_READ)
+
+    def serve(self) -> dict[str, Any] | None:
+        while True:
+            for key, _ in self._selector.select():
+                if key.fileobj == 0:
+                    if (request := self._read()) is not None:
+                        return request
+                    if not self._open:
+                        return None
+                else:
+                    with suppress(BlockingIOError):
+                        self._wakeup_reader.recv(4096)
+                    self._reap()
+
+    def _read(self) -> dict[str, Any] | None:
+        data = os.read(0, 65536)
+        self._open = bool(data)
+        if not data:
+            for pid in self._child_pids:
+                os.kill(pid, signal.SIGKILL)
+            return None
+        *lines, self._buffer = (self._buffer + data).split(b"\n")
+        for line in lines:
+            pid = os.fork()
+            if pid == 0:
+                self._reset_after_fork()
+                request: dict[str, Any] = json.loads(line)
+                return request
+            self._child_pids.add(pid)
+            _report(started=pid)
+        return None
+
+    def _reset_after_fork(self) -> None:
+        signal.set_wakeup_fd(-1)
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        self._selector.close()
+        self._wakeup_reader.close()
+        self._wakeup_writer.close()
+
+    def _reap(self) -> None:
+        for pid in list(self._child_pids):
+            ended, status = os.waitpid(pid, os.WNOHANG)
+            if ended:
+                self._child_pids.discard(pid)
+                _report(ended=pid, code=os.waitstatus_to_exitcode(status))
+
+
+def _report(**fields: int) -> None:
+    os.write(1, json.dumps(fields).encode() + b"\n")
+
+
+def _configure_child(request: dict[str, Any]) -> None:
+    """Apply the requested environment, working directory, log files and arguments."""
+    devnull = os.open(os.devnull, os.O_RDONLY)
+    log, errors = (os.open(request[name], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644) for name in ("log", "errors"))
+    for source, number in ((devnull, 0), (log, 1), (errors, 2)):
+        os.dup2(source, number)
+        os.close(source)
+    os.setsid()
+    os.environ.clear()
+    os.environ.update(request["env"])
+    os.chdir(request["cwd"])
+    time.tzset()
+    if "PYTHONFAULTHANDLER" in os.environ:
+        faulthandler.enable()
+    if network := os.environ.get(NAMESPACE_ENV):
+        enter(network)
+    if clock := os.environ.get(CLOCK_ENV):
+        follow(Path(clock))
+    sys.argv = ["orderwright", *request["argv"]]
+
+
+def main() -> None:
+    for name in PRELOADED:
+        importlib.import_module(name)
+    gc.collect()
+    gc.freeze()
+    request = _Forker().serve()
+    if request is None:
+        return
+    _configure_child(request)
+    if request["argv"][0] == "watch":
+        from tests.kit.checker.observer import main as watch
+
+        sys.argv = request["argv"]
+        sys.exit(watch())
+    from orderwright.entrypoints.cli import main as run
+
+    run()
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,95 @@
+"""Connect the clerk of `tests/kit/clerk.py` to the physical model, which supplies the facts and does the physical work."""
+
+from collections import Counter
+from dataclasses import replace
+
+from orderwright import commands as c
+from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.values import by_line
+from tests.kit.clerk import Clerk, Facts
+from tests.kit.goods.purchase import by_sku
+
+
+class Desk(Facts):
+    """The clerk's view of the model: both the shop that runs the commands and the source of facts."""
+
+    def __init__(self, model):
+        self.model = model
+        self.view = model.shop.view
+        self.clerk = Clerk(self, self, model.random, model.log.append)
+
+    def follow_an_item(self):
+        """Follow a stock check of a transfer, or any item of any order. Return False if all items advise waiting."""
+        if checks := sorted(self.model.shop.stock_checks()):
+            self.model.log.append(f"item: count {checks[0]}")
+            self.model.recount(*checks[0])
+            assert checks[0] not in self.model.shop.stock_checks(), f"advice: a count does not clear {checks[0]}"
+            return True
+        items = [(order_id, item) for order_id in self.model.purchases for item in self.clerk.items(order_id).values()]
+        for order_id, item in self.model.random.sample(items, len(items)):
+            self.model.log.append(f"item {item.key} of {order_id}: {item.problem}")
+            if self.clerk.follow(order_id, item):
+                return True
+        return False
+
+    def do(self, command):
+        model = self.model
+        if isinstance(command, c.CountStock):
+            return model.recount(command.warehouse, command.sku)
+        if isinstance(command, c.ResolveParcel):  # the clerk claims only the units that the box lacked
+            lacking = self._lacking(command.order_id, command.parcel, command.lines)
+            model.purchases[command.order_id].claimed += model.purchases[command.order_id].goods(lacking)
+            command = replace(command, lines=dict(lacking))
+        result = model.do(command, may_fail=False)
+        if isinstance(command, c.CollectPayment) and result.effect.settled:
+            model.purchases[command.order_id].cash += result.effect.settled.amount
+            model.purchases[command.order_id].approved += result.effect.settled.amount
+        return result
+
+    def is_true(self, action):
+        match action.when:
+            case Condition.PARCEL_LEFT:
+                box = self.model.box_of(action.order_id, action.parcel)
+                return bool(box) and (box.left or box.at_dock)
+            case Condition.PARCEL_LACKED_UNITS:
+                lines = [(units.line, units.quantity) for units in action.units]
+                lacking = self._lacking(action.order_id, action.parcel, lines)
+                return lacking == by_line(action.units) if action.name is ActionName.DISMISS else bool(lacking)
+            case Condition.NOT_CAPTURED:
+                return self.model.was_paid_elsewhere(action.order_id)
+            case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:
+                return self.model.stock_error((action.warehouse, action.sku)) >= action.quantity
+            case Condition.STOCK_IS_WRONG:
+                return self.model.stock_error((action.warehouse, action.sku)) != 0
+        return False
+
+    def contents(self, action):
+        return dict(by_line(self.model.box_of(action.order_id, action.parcel).units))
+
+    def counted(self, action):
+        return self.model.on_hand((action.warehouse, action.sku))
+
+    def prepare(self, item, action):
+        model = self.model
+        if action.name is ActionName.CANCEL_ORDER:
+            purchase = model.purchases[action.order_id]
+            purchase.may_cancel += model.unshipped(purchase)
+        if item.kind is not Kind.PARCEL_CHECK:
+            return
+        order_id = next(other.order_id for other in item.actions if other.order_id)
+        box = model.box_of(order_id, int(item.key.split("-")[1]))
+        if box and action.name is ActionName.REPORT_SHIPPED:
+            box.left = True
+            box.reported = True
+        elif box and not (box.left or box.at_dock):
+            is_wrong = model.parcel(box).stood_down or box.goods != by_sku(model.parcel(box).units)
+            if is_wrong or action.name is ActionName.UNPACK_PARCEL:
+                model.empty(box)
+
+    def _lacking(self, order_id, number, lines):
+        """Return the part of these lines that is recorded as shipped in a parcel, but was not in its box or claimed."""
+        view = self.view(order_id)
+        in_box = by_line(self.model.box_of(order_id, number).units)
+        shipped = by_line(view.fulfillments[number].shipped_units())
+        return Counter(dict(lines)) & (shipped - in_box - view.returns.claimed(number))

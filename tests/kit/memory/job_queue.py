@@ -1,0 +1,158 @@
+"""In-memory fake of the job queue: claims, wake-ups, worker leases and orphan recovery."""
+
+from collections.abc import Callable, Iterable, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from itertools import count
+
+from orderwright.application.ports.dead_letters import dead_letter
+from orderwright.application.ports.partition_hashing import PartitionSet
+from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
+from orderwright.domain.process.steps.job_dependencies import JobFilter
+from tests.kit.memory.dead_letter_table import DeadLetterTable
+from tests.kit.memory.job_table import JobTable
+from tests.kit.memory.undo_log import UndoLog
+
+LEASE_RETENTION = timedelta(hours=1)
+
+
+class MemoryJobQueue:
+    """The job queue half of `MemoryStore`."""
+
+    def __init__(self, changes: UndoLog, clock: Callable[[], datetime], random: Callable[[], float]) -> None:
+        self._clock = clock
+        self._changes = changes
+        epochs, self._holder_ids = count(1), count(1)
+        self._next_epoch = partial(next, epochs)
+        self.dead_letter_table = DeadLetterTable(changes, clock)
+        self._work = JobTable(changes, clock, self._next_epoch, self.dead_letter_table)
+        self._leases: dict[int, datetime] = {}
+        self._random = random
+
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        with self._changes.atomic():
+            rows = [row for order_id in dict.fromkeys(order_ids) for row in self._work.rows(order_id)]
+            return self._work.claim(self._work.due(rows, steps), holder)
+
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        with self._changes.atomic():
+            return self._work.claim(self._work.overdue(limit, steps), holder)
+
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
+        with self._changes.atomic():
+            rows = sorted(self._work.due(self._work.rows(), steps), key=lambda row: row.wake_at)
+            return self._work.claim(rows[:limit], holder)
+
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
+        with self._changes.atomic():
+            rows = sorted(self._work.suspects(steps), key=lambda row: row.due_at)
+            return next(iter(self._work.claim(rows[:1], holder)), None)
+
+    def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
+        with self._changes.atomic():
+            cutoff = self._clock() - min_wait
+            return any(row.due_at <= cutoff for row in self._work.suspects(steps))
+
+    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
+        with self._changes.atomic():
+            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
+            return sum(self._work.restore_attempts(row, since) for row in rows)
+
+    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
+        with self._changes.atomic():
+            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
+            return sum(self._work.exclude_outage_time(row, began, ended) for row in rows)
+
+    def take_due_wakeups(
+        self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
+    ) -> Sequence[tuple[Step, str]]:
+        with self._changes.atomic():
+            rows = self._work.overdue(limit, steps, partition_set)
+            for row in rows:
+                self._work.record_wakeup(row)
+            return [(row.key.step, row.key.order_id) for row in rows]
+
+    def requeue_orphans(self, *, thorough: bool = False) -> int:
+        """Requeue runs whose lease has ended. The fake always does a full scan."""
+        del thorough
+        with self._changes.atomic():
+            now = self._clock()
+            alive = {holder for holder, expires_at in self._leases.items() if expires_at > now}
+            orphaned = [row for row in self._work.rows() if row.state == "running" and row.holder not in alive]
+            for row in orphaned:
+                delay_s = 0.25 * min(row.crashes + 1, 8) * self._random()
+                self._work.requeue_orphan(row, due=now + timedelta(seconds=delay_s))
+            return len(orphaned)
+
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
+        with self._changes.atomic():
+            holder = LeaseOwner(id=next(self._holder_ids), epoch=self._next_epoch())
+            self._leases[holder.id] = self._clock() + lease
+            return holder
+
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
+        with self._changes.atomic():
+            now = self._clock()
+            if self._leases.get(holder.id, now) <= now:
+                return False
+            self._leases[holder.id] = now + lease
+            return True
+
+    def release(self, holder: LeaseOwner) -> int:
+        with self._changes.atomic():
+            self._leases.pop(holder.id, None)
+            return self._requeue(lambda row: row.holder == holder.id, keep_attempt=False)
+
+    def clear_false_crashes(self, former: LeaseOwner) -> int:
+        with self._changes.atomic():
+            return self.release(former) + self._work.clear_false_crashes(former.id)
+
+    def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int:
+        """Release the owner's runs that are not listed in `held`, and return their number."""
+        tracked = set(held)
+        with self._changes.atomic():
+            return self._requeue(
+                lambda row: row.holder == holder and (row.key, row.epoch) not in tracked, keep_attempt=False
+            )
+
+    def abandon(self, holder: LeaseOwner) -> None:
+        """End the lease without releasing its runs, which become orphans."""
+        with self._changes.atomic():
+            self._leases.pop(holder.id, None)
+
+    def end_all_leases(self) -> None:
+        """End all leases."""
+        with self._changes.atomic():
+            self._leases.clear()
+
+    def delete_expired_owners(self) -> int:
+        """Delete leases that own no runs and expired more than `LEASE_RETENTION` ago."""
+        with self._changes.atomic():
+            busy = {row.holder for row in self._work.rows()}
+            cutoff = self._clock() - LEASE_RETENTION
+            expired = [holder for holder, end in self._leases.items() if end < cutoff and holder not in busy]
+            for holder in expired:
+                del self._leases[holder]
+            return len(expired)
+
+    def runs(self, order_id: str | None = None) -> list[JobRow]:
+        """Return all runs, or those of one order."""
+        with self._changes.atomic():
+            return sorted(self._work.rows(order_id), key=lambda row: (row.key.order_id, row.due_at))
+
+    def dead_letters(self) -> list[DeadLetter]:
+        """Return all dead letters, oldest first."""
+        with self._changes.atomic():
+            return [dead_letter(record) for record in self.dead_letter_table.all()]
+
+    def enqueue_missing(self, wants: Iterable[DesiredJob]) -> int:
+        """Insert missing runs, as `work rebuild` does, and return their number."""
+        with self._changes.atomic():
+            return sum(self._work.enqueue(want) for want in wants)
+
+    def _requeue(self, matches: Callable[[JobRow], bool], *, keep_attempt: bool = True) -> int:
+        rows = [row for row in self._work.rows() if row.state == "running" and matches(row)]
+        for row in rows:
+            self._work.requeue(row, keep_attempt=keep_attempt)
+        return len(rows)

@@ -1,0 +1,143 @@
+"""Generate random sequences of order and payment actions, and reduce failing sequences to minimal examples."""
+
+from random import Random
+
+from tests.kit.payments.scenario import run
+
+OPTIONS = (
+    {"manual": 3, "automatic": 2, "stored": 1},
+    {"": 1, "multicapture": 1},
+    {"": 1, "saved": 2},  # the checkout saves the card
+    {"": 3, "session": 1},  # a Checkout Session instead of a PaymentIntent
+    {"": 4, "unpaid": 1},  # the customer has not paid yet
+    {"": 10, "too_little": 1, "too_much": 1},
+    {"": 2, "split": 3, "backorder": 1},  # all, some or none of the goods are in stock
+    {"": 4, "preorder": 1},
+    {"": 4, "digital": 1},
+    {"": 2, "carrier": 1},  # parcels ship without a pick list
+    {"": 4, "low_balance": 1},  # refunds stay pending
+    {"": 1, "oldest": 1},  # people at Stripe act on the oldest matching object instead of the newest
+)
+AT_STRIPE = {
+    "pay good": 3,
+    "pay bad": 1,
+    "void": 2,
+    "stripe_refund": 2,
+    "stripe_refund 500": 2,
+    "capture": 2,
+    "capture 1000": 1,
+    "capture 3500": 1,
+    "capture 1000 false": 2,
+    "capture 2500 false": 1,
+    "dispute": 2,
+    "dispute 800": 1,
+    "decide won": 2,
+    "decide lost": 2,
+    "settle_refund failed": 2,
+    "settle_refund succeeded": 1,
+}
+RADAR = {"review": 5, "warn": 2, "approve": 4, "prevent listed": 1, "prevent listed 800": 1, "prevent unlisted 800": 1}
+RADAR_OPTIONS = ({"": 1, "unlink_reviews": 1}, {"": 5, "subscription": 1})
+EDITS = {"add": 4, "upgrade": 3, "downgrade": 2, "remove": 1, "remove_last": 3}
+EDIT_PAYMENTS = (
+    {"manual": 3, "automatic": 3, "stored": 3, "paid_by": 2, "again": 1},
+    {"": 3, "session": 1},
+    {"": 2, "saved": 1},
+    {"": 4, "unpaid": 1},
+    {"": 6, "too_little": 1, "too_much": 1},
+)
+EDIT_RACES = {"poll": 3, "cancel": 2, "cancel 1": 2, "capture": 2, "void": 1, "stripe_refund": 1, "review": 1}
+EDIT_OPTIONS = ({"": 6, "gift_card": 2, "only_gift_card": 1}, {"": 4, "steps": 1})
+WEBHOOKS = {"webhook": 5, "webhook 1": 1, "webhook 3": 1, "poll": 4}
+OPERATOR = {
+    "ship": 7,
+    "ship 1": 2,
+    "stock cup": 1,
+    "stock pot": 3,
+    "cancel": 2,
+    "cancel 1": 1,
+    "cancel 2": 1,
+    "refund": 1,
+    "refund 200": 2,
+    "hold": 1,
+    "release": 5,
+    "collect again": 3,
+    "collect written_off": 1,
+    "new_payment manual": 1,
+    "new_payment automatic": 1,
+    "new_payment stored": 1,
+}
+DELAYS = {"wait 2": 2, "wait 130": 3, "wait 5000": 1, "wait 10050": 1, "wait 15000": 2, "lose_response": 3}
+
+
+def generate(seed, *, edits=False, clerk=False):
+    """Return a history. With `edits`, it is the same one with order edits added, and likewise with `clerk`."""
+    rng = Random(seed)
+
+    def pick(weights):
+        return rng.choices(list(weights), list(weights.values()))[0]
+
+    def action():
+        prefix = pick({"": 7, "lag ": 1, f"race {rng.randrange(6)} ": 2})
+        name = pick(enabled)
+        return name if name in DELAYS else prefix + name
+
+    # Swarm testing: with a random subset of the actions, rare combinations become likely.
+    weights = AT_STRIPE | WEBHOOKS | OPERATOR | DELAYS
+    enabled = dict(rng.sample(list(weights.items()), rng.choice([8, 16, len(weights)])))
+    options = [option for group in OPTIONS if (option := pick(group))]
+    before = [action() for _ in range(rng.choice([0, 0, 2, 5]))]
+    actions = [*before, "submit", *(action() for _ in range(rng.randint(3, 24)))]
+    if rng.random() < 0.4:
+        options += [option for group in RADAR_OPTIONS if (option := pick(group))]
+        enabled, index = RADAR, rng.randint(0, len(before) + 3)
+        for _ in range(rng.randint(2, 5)):
+            actions[index:index] = [action(), *["poll"] * rng.randrange(2)]
+            index += rng.randint(2, 5)
+    if decisions := [index for index, words in enumerate(actions) if "decide" in words]:
+        actions.insert(rng.randint(decisions[0] + 1, len(actions)), pick({"appeal": 3, "lag appeal": 1}))
+    if edits:
+        options += [option for group in EDIT_OPTIONS if (option := pick(group))]
+        options = [option for option in options if not (option == "digital" and "only_gift_card" in options)]
+        enabled, index = {"pay_edit": 1}, actions.index("submit") + 1
+        actions[index - 1] = pick({"submit": 3, "lag submit": 1})
+        for _ in range(rng.randint(1, 4)):
+            index += rng.choice([0, 0, 1, 3])
+            words = [pick({"": 4, "lag": 1}), "edit", pick(EDITS), *map(pick, EDIT_PAYMENTS)]
+            actions[index:index] = [" ".join(filter(None, words)), *[action()] * ("unpaid" in words)]
+            if rng.random() < 0.5:
+                actions.insert(index, pick({f"race {rng.randrange(24)} {pick(EDIT_RACES)}": 4, "lose_response": 1}))
+                index += 1
+            index += 1
+    if clerk:
+        options.append("clerk")
+        for _ in range(rng.randrange(3)):
+            actions.insert(rng.randint(len(before) + 1, len(actions)), f"clerk {rng.randrange(4)}")
+    return _format(options, actions)
+
+
+def violation(history):
+    """Return the message of the property that the history violates, or an empty string."""
+    try:
+        run(history)
+    except AssertionError as error:
+        return str(error)
+    return ""
+
+
+def shrink(history):
+    """Remove actions and options for as long as the same property is violated."""
+    name = violation(history).partition(":")[0]
+    head, _, tail = history.partition(": ")
+    options, actions, previous = head.split(), tail.split("; "), None
+    while previous != (previous := _format(options, actions)):
+        for words in (actions, options):
+            for index in reversed(range(len(words))):
+                word = words.pop(index)
+                if violation(_format(options, actions)).partition(":")[0] != name:
+                    words.insert(index, word)
+    return previous
+
+
+def _format(options, actions):
+    return f"{' '.join(options)}: {'; '.join(actions)}"

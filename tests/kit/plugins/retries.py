@@ -1,0 +1,40 @@
+"""Pytest plugin: `--retry-list=FILE` lists failed tests for a rerun, if an overloaded machine explains all failures."""
+
+import re
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+from tests.kit.retryable_failures import is_environmental
+
+MAX_RETRIED_TESTS = 3
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--retry-list", type=Path, metavar="FILE", help="write the tests that may be rerun to FILE")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item, call: pytest.CallInfo[None]
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if report.failed and call.excinfo:
+        real_processes = any(map(item.get_closest_marker, ("process", "slow")))
+        report.environmental = is_environmental(call.excinfo.value, real_processes=real_processes)
+    return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:
+    file = config.getoption("retry_list")
+    if file is None or hasattr(config, "workerinput"):
+        return
+    failures = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
+    tests = sorted({re.sub(r"@[\w-]+$", "", report.nodeid) for report in failures})  # without the xdist group
+    retry = (
+        exitstatus == pytest.ExitCode.TESTS_FAILED
+        and len(tests) <= MAX_RETRIED_TESTS
+        and all(getattr(report, "environmental", False) for report in failures)
+    )
+    file.write_text("".join(f"{test}\n" for test in tests) if retry else "", encoding="utf-8")

@@ -1,0 +1,348 @@
+"""The products and orders of the fake Shopify, and what its customers and staff can do with them."""
+
+import hmac
+import json
+from base64 import b64encode
+from collections import Counter
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from functools import wraps
+from itertools import count
+
+from tests.kit.servers.fake_shop import FakeShop, NotPossible
+
+WAREHOUSE, STORE = 61, 62
+SHIPPING = 490
+CLIENT_SECRET = "fake-client-secret"
+
+
+@dataclass(eq=False)
+class Variant:
+    id: int
+    sku: str
+    price: int
+    on_hand: int | None
+    virtual: bool
+    status: str = "ACTIVE"
+
+
+@dataclass(eq=False)
+class Line:
+    """`removed` counts the units that an edit or refund took from `quantity`, whether or not they had shipped."""
+
+    id: int
+    variant: Variant
+    sku: str
+    quantity: int = 0
+    removed: int = 0
+
+    @property
+    def current(self):
+        return self.quantity - self.removed
+
+
+@dataclass(eq=False)
+class FulfillmentOrder:
+    """`status` applies while units remain."""
+
+    id: int
+    location: int = WAREHOUSE
+    status: str = "OPEN"
+    method: str = "SHIPPING"
+    remaining: Counter[Line] = field(default_factory=Counter)
+
+    def line_id(self, line):
+        return f"gid://shopify/FulfillmentOrderLineItem/{self.id}{line.id}"
+
+
+@dataclass
+class Fulfillment:
+    id: int
+    units: dict[Line, int]
+    tracking: dict[str, str]
+    by_api: bool = False
+    status: str = "SUCCESS"
+
+
+@dataclass
+class Refund:
+    amount: int
+    has_lines: bool
+    status: str = "SUCCESS"
+
+
+@dataclass
+class Order:
+    """`updates` holds all modification times. `forgiven` is the refunded money that the customer does not owe again."""
+
+    id: int
+    number: int
+    street: str
+    created_at: datetime
+    routed_at: datetime
+    parts: list[FulfillmentOrder]
+    updates: list[datetime] = field(default_factory=list)
+    lines: dict[str, Line] = field(default_factory=dict)
+    fulfillments: list[Fulfillment] = field(default_factory=list)
+    refunds: list[Refund] = field(default_factory=list)
+    shipping: int = SHIPPING
+    received: int = 0
+    authorized: int = 0
+    forgiven: int = 0
+    emails: int = 0
+    cancelled_at: datetime | None = None
+    test: bool = False
+    deleted: bool = False
+
+    @property
+    def total(self):
+        return self.shipping + sum(line.current * line.variant.price for line in self.lines.values())
+
+    @property
+    def net_payment(self):
+        return self.received - sum(refund.amount for refund in self.refunds if refund.status == "SUCCESS")
+
+    @property
+    def outstanding(self):
+        return self.total - self.net_payment - self.forgiven
+
+    @property
+    def unshipped(self):
+        return sum((part.remaining for part in self.parts), Counter())
+
+    @property
+    def is_archived(self):
+        return bool(self.cancelled_at) or (not self.unshipped and self.outstanding == 0)
+
+    @property
+    def financial_status(self):
+        if not self.received:
+            return "VOIDED" if self.cancelled_at else "AUTHORIZED" if self.authorized else "PENDING"
+        if not self.net_payment:
+            return "REFUNDED"
+        if self.outstanding > 0:
+            return "PARTIALLY_PAID"
+        return "PARTIALLY_REFUNDED" if self.net_payment < self.received else "PAID"
+
+
+def staff_action(method):
+    """Pass the `Order` instead of its ID, and record the change. A cancelled or deleted order cannot change."""
+
+    @wraps(method)
+    def change(self, order, *args, **kwargs):
+        with self.lock:
+            order = self.orders[order]
+            if order.deleted or order.cancelled_at:
+                raise NotPossible
+            method(self, order, *args, **kwargs)
+            self.touch(order)
+
+    return change
+
+
+class Store(FakeShop):
+    """A shop with prices that include 19% tax. Only the location `WAREHOUSE` counts its stock."""
+
+    def __init__(self, *, live=False):
+        self.routing_delay_s = 0.0
+        self.locations = {WAREHOUSE: "Warehouse"}
+        self.variants: dict[str, Variant] = {}
+        self.orders: dict[str, Order] = {}
+        self.owners: dict[int, Order] = {}  # by the ID of a fulfillment or fulfillment order
+        self._committed = Counter()
+        self._ids = count(5_000_000_001)
+        super().__init__(live=live)
+
+    def add_product(self, sku, *, price=1000, stock=0, virtual=False):
+        with self.lock:
+            self.variants[sku] = Variant(next(self._ids), sku, price, stock, virtual)
+
+    def checkout(self, units, *, paid=True, street="Torstraße 1"):
+        with self.lock:
+            for sku, quantity in units.items():
+                self._require_stock(sku, quantity)
+            now = self.now.replace(microsecond=0)
+            routed_at = now + timedelta(seconds=self.routing_delay_s)
+            order = Order(next(self._ids), 1001 + len(self.orders), street, now, routed_at, [])
+            self.orders[str(order.id)] = order
+            for sku, quantity in units.items():
+                self._add_units(order, sku, quantity)
+            order.received = order.total if paid else 0
+            self.touch(order, "orders/create")
+            return str(order.id)
+
+    @staff_action
+    def pay(self, order):
+        if order.outstanding <= 0:
+            raise NotPossible
+        order.received, order.authorized = order.received + order.outstanding, 0
+
+    def hold(self, order, *, held=True):
+        """A release leaves the modification time alone, because Shopify does not promise to change it."""
+        with self.lock:
+            order, (old, new) = self.orders[order], ("OPEN", "ON_HOLD") if held else ("ON_HOLD", "OPEN")
+            parts = [part for part in self.routed(order) if part.remaining.total() and part.status == old]
+            if not parts:
+                raise NotPossible
+            for part in parts:
+                part.status = new
+            if held:
+                self.touch(order)
+            topic = "fulfillment_orders/" + ("placed_on_hold" if held else "hold_released")
+            self._send(topic, {"fulfillment_order": {"id": f"gid://shopify/FulfillmentOrder/{parts[0].id}"}})
+
+    @staff_action
+    def cancel(self, order):
+        """Refund the payment. Shopify does not cancel an order of which goods have shipped."""
+        if any(not line.variant.virtual for each in order.fulfillments for line in each.units):
+            raise NotPossible
+        for line in order.lines.values():
+            self._remove_units(order, line, line.current)
+        order.refunds.append(Refund(order.net_payment, has_lines=True))
+        order.cancelled_at, order.shipping, order.authorized, order.forgiven = self.now, 0, 0, 0
+
+    def delete(self, order):
+        """Shopify deletes only orders that are archived, cancelled or without an online payment."""
+        with self.lock:
+            order = self.orders[order]
+            if order.deleted or (order.received and not order.is_archived):
+                raise NotPossible
+            for line, units in order.unshipped.items():
+                self._remove_units(order, line, units)
+            order.deleted = True
+            self._send("orders/delete", {"id": order.id})
+
+    @staff_action
+    def set_quantity(self, order, sku, quantity):
+        line = order.lines.get(sku)
+        change = quantity - (line.current if line else 0)
+        if not change or -change > order.unshipped[line]:
+            raise NotPossible
+        if change > 0:
+            self._require_stock(sku, change)
+            self._add_units(order, sku, change)
+        else:
+            self._remove_units(order, line, -change)
+            order.refunds.append(Refund(0, has_lines=True))
+
+    @staff_action
+    def change_address(self, order, street):
+        order.street = street
+
+    @staff_action
+    def refund(self, order, units=None, *, amount=0):
+        lines = {order.lines.get(sku): quantity for sku, quantity in (units or {}).items()}
+        if any(line is None or not 0 < quantity <= line.current for line, quantity in lines.items()):
+            raise NotPossible
+        money = amount + sum(line.variant.price * quantity for line, quantity in lines.items())
+        if not 0 < money <= order.net_payment:
+            raise NotPossible
+        order.forgiven += max(amount - max(-order.outstanding, 0), 0)
+        for line, quantity in lines.items():
+            self._remove_units(order, line, quantity)
+        order.refunds.append(Refund(money, has_lines=bool(lines)))
+
+    @staff_action
+    def ship(self, order, tracking=""):
+        parts = [part for part in self.routed(order) if part.remaining.total()]
+        if not parts or any(part.status != "OPEN" for part in parts):
+            raise NotPossible
+        units = [(part, line, quantity) for part in parts for line, quantity in (+part.remaining).items()]
+        self.fulfill(order, units, {"number": tracking} if tracking else {})
+
+    @staff_action
+    def move(self, order, sku, location=STORE):
+        """Move a line's unshipped units to a new fulfillment order, at the same or another location."""
+        line, target = order.lines[sku], self._new_part(order, location)
+        for part in order.parts[:-1]:
+            units = part.remaining[line]
+            self._assign(part, line, -units)
+            self._assign(target, line, units)
+        order.parts = [part for part in order.parts if part.remaining.total() or order.fulfillments]
+
+    def available(self, sku):
+        return (self.variants[sku].on_hand or 0) - self._committed[self.variants[sku]]
+
+    def wanted(self, order):
+        order = self.orders[order]
+        return {sku: line.current for sku, line in order.lines.items() if line.current}
+
+    def street(self, order):
+        return self.orders[order].street
+
+    def state(self, order):
+        order = self.orders[order]
+        if order.deleted or order.cancelled_at or order.financial_status == "REFUNDED":
+            return "ended"
+        if not order.unshipped:
+            return "completed"
+        is_held = any(part.status != "OPEN" and part.remaining.total() for part in order.parts)
+        return "waiting" if is_held or order.outstanding > order.authorized else "open"
+
+    def reports(self, order):
+        return [
+            (each.tracking.get("number", ""), {line.variant.sku: units for line, units in each.units.items()})
+            for each in self.orders[order].fulfillments
+            if each.by_api
+        ]
+
+    def shipping_emails(self, order):
+        return self.orders[order].emails
+
+    def routed(self, order):
+        return order.parts if order.routed_at <= self.now else []
+
+    def fulfill(self, order, units, tracking, *, by_api=False):
+        """Ship (fulfillment order, line, quantity) triples."""
+        fulfillment = Fulfillment(next(self._ids), Counter(), tracking, by_api)
+        for part, line, quantity in units:
+            self._assign(part, line, -quantity)
+            fulfillment.units[line] += quantity
+            if part.location == WAREHOUSE and line.variant.on_hand is not None:
+                line.variant.on_hand -= quantity
+        order.fulfillments.append(fulfillment)
+        self.owners[fulfillment.id] = order
+        return fulfillment
+
+    def touch(self, order, topic="orders/updated"):
+        order.updates.append(self.now.replace(microsecond=0))
+        self._send(topic, {"id": order.id, "admin_graphql_api_id": f"gid://shopify/Order/{order.id}"})
+
+    def _send(self, topic, payload):
+        body = json.dumps(payload).encode()
+        signature = b64encode(hmac.digest(CLIENT_SECRET.encode(), body, "sha256")).decode()
+        headers = {"Content-Type": "application/json", "X-Shopify-Topic": topic, "X-Shopify-Hmac-SHA256": signature}
+        self.webhooks.append((headers, body))
+
+    def _require_stock(self, sku, units):
+        if self.variants[sku].on_hand is not None and self.available(sku) < units:
+            raise NotPossible
+
+    def _new_part(self, order, location=WAREHOUSE):
+        order.parts.append(part := FulfillmentOrder(next(self._ids), location))
+        self.owners[part.id] = order
+        return part
+
+    def _add_units(self, order, sku, units):
+        line = order.lines.setdefault(sku, Line(next(self._ids), self.variants[sku], sku))
+        line.quantity += units
+        unfinished = (part for part in order.parts if part.remaining.total() and part.location == WAREHOUSE)
+        part = (None if line.variant.virtual else next(unfinished, None)) or self._new_part(order)
+        self._assign(part, line, units)
+        if line.variant.virtual:  # Shopify fulfills these at once
+            self.fulfill(order, [(part, line, units)], {})
+
+    def _remove_units(self, order, line, units):
+        """Remove unshipped units first, and restock the others."""
+        line.removed += units
+        for part in order.parts:
+            if taken := min(units, part.remaining[line]):
+                self._assign(part, line, -taken)
+                units -= taken
+        if line.variant.on_hand is not None:
+            line.variant.on_hand += units
+
+    def _assign(self, part, line, units):
+        part.remaining[line] += units
+        if part.location == WAREHOUSE:
+            self._committed[line.variant] += units

@@ -1,0 +1,110 @@
+"""An SMTP server on 127.0.0.1 that records accepted emails and fails on demand."""
+
+import asyncio
+import email
+import logging
+import ssl
+from collections.abc import Iterator
+from contextlib import contextmanager
+from email.message import EmailMessage  # noqa: TC003 - an annotation of a field
+from email.policy import default
+from typing import Any
+
+import pytest
+
+from tests.kit.servers.ports import reserve_port
+
+controller = pytest.importorskip("aiosmtpd.controller")
+smtp = pytest.importorskip("aiosmtpd.smtp")
+
+logging.getLogger("mail.log").setLevel(logging.ERROR)  # aiosmtpd logs a warning about its own code at each login
+
+USER, PASSWORD = "orders@shop.example", "geheim: schön"
+DROP, SILENCE, GONE = "drop", "silence", "gone"
+
+
+class SmtpServer:
+    """An aiosmtpd handler with scripted replies.
+
+    `replies` maps an SMTP command to a reply, or to `DROP` (disconnect), `SILENCE` (never reply) or `GONE` (accept,
+    then disconnect). Each connection sends EHLO once, or twice with STARTTLS.
+    """
+
+    def __init__(self, replies: dict[str, str]) -> None:
+        self.replies = replies
+        self.messages: list[EmailMessage] = []
+        self.recipients: list[str] = []
+        self.ehlo_hostnames: list[str] = []
+        self.port = 0
+        self.delay_s = 0.0  # between accepting an email and confirming it
+
+    async def handle_EHLO(  # noqa: N802
+        self, server: Any, session: Any, envelope: Any, hostname: str, responses: list[str]
+    ) -> list[str]:
+        session.host_name = hostname
+        self.ehlo_hostnames.append(hostname)
+        return responses
+
+    async def handle_MAIL(self, server: Any, session: Any, envelope: Any, address: str, options: list[str]) -> str:  # noqa: N802
+        envelope.mail_from = address
+        envelope.mail_options.extend(options)
+        return await self._reply("MAIL", server)
+
+    async def handle_RCPT(self, server: Any, session: Any, envelope: Any, address: str, options: list[str]) -> str:  # noqa: N802
+        envelope.rcpt_tos.append(address)
+        return await self._reply("RCPT", server)
+
+    async def handle_DATA(self, server: Any, session: Any, envelope: Any) -> str:  # noqa: N802
+        reply = await self._reply("DATA", server)
+        if reply.startswith("250"):
+            self.recipients += envelope.rcpt_tos
+            self.messages.append(email.message_from_bytes(envelope.content, policy=default))
+            if self.delay_s:
+                await asyncio.sleep(self.delay_s)
+        return reply
+
+    async def _reply(self, command: str, server: Any) -> str:
+        reply = self.replies.get(command, "250 OK")
+        if reply == DROP:
+            server.transport.abort()
+        if reply == SILENCE:
+            await asyncio.sleep(3600)
+        if reply == GONE:
+            asyncio.get_running_loop().call_soon(server.transport.abort)
+            return "250 OK"
+        return reply
+
+
+def _authenticate(server: Any, session: Any, envelope: Any, mechanism: str, login: Any) -> Any:
+    valid = login.login == USER.encode() and login.password == PASSWORD.encode()
+    return smtp.AuthResult(success=valid, handled=False)
+
+
+@contextmanager
+def smtp_server(
+    replies: dict[str, str] | None = None,
+    *,
+    tls: ssl.SSLContext | None = None,
+    starttls: ssl.SSLContext | None = None,
+    login: bool = False,
+    **options: Any,
+) -> Iterator[SmtpServer]:
+    handler = SmtpServer(replies or {})
+    handler.port = reserve_port()
+    has_tls = starttls is not None
+    auth_options = {"authenticator": _authenticate, "auth_required": has_tls, "auth_require_tls": has_tls}
+    server = controller.Controller(
+        handler,
+        hostname="127.0.0.1",
+        port=handler.port,
+        ssl_context=tls,
+        tls_context=starttls,
+        enable_SMTPUTF8=options.pop("utf8", True),
+        **(auth_options if login else {}),
+        **options,
+    )
+    server.start()
+    try:
+        yield handler
+    finally:
+        server.stop()

@@ -1,0 +1,510 @@
+"""A stateful fake of the WooCommerce REST API. It is based on recordings of WooCommerce 10.9.1 with HPOS."""
+
+import hmac
+import json
+import re
+import ssl
+from base64 import b64encode
+from collections import defaultdict
+from datetime import datetime, timedelta
+from decimal import Decimal
+from itertools import count
+from pathlib import Path
+from urllib.parse import parse_qsl, quote, unquote, urlsplit
+
+from tests.kit.servers.fake_shop import FakeShop, NotPossible, Reply, Request
+
+RECORDINGS = {
+    path.stem: json.loads(path.read_text())
+    for path in Path(__file__).with_name("woocommerce_recordings").glob("*.json")
+}
+COMPLETED_EMAIL = "email_customer_completed_order/enabled"
+NOTE_EMAIL = "email_customer_note/enabled"
+HPOS = "advanced/woocommerce_custom_orders_table_enabled"
+MANAGE_STOCK = "products/woocommerce_manage_stock"
+
+_OFFSET = timedelta(hours=1)  # of the shop's time zone
+_ENDED = {"cancelled", "refunded", "trash"}
+_SHIPPING, _SHIPPING_TAX = 412, 78
+
+
+class ApiError(Exception):
+    def __init__(self, status, code):
+        self.status, self.body = status, {"code": code, "message": "Refused.", "data": {"status": status}}
+
+
+class FakeWooCommerce(FakeShop):
+    """`orders` and `products` hold the resources by their numeric ID, and `options` the shop's settings.
+
+    As in a new shop, both emails are on. For `emails = "orderwright"`, set `options[COMPLETED_EMAIL] = "no"`.
+    """
+
+    def __init__(self, *, live: bool = False) -> None:
+        super().__init__(live=live)
+        self.key, self.secret, self.can_write = "ck_fake", "cs_fake", True
+        self.options = {COMPLETED_EMAIL: "yes", NOTE_EMAIL: "yes", MANAGE_STOCK: "yes", HPOS: "yes"}
+        self.statuses = {"pending", "processing", "on-hold", "completed", "failed", "checkout-draft", *_ENDED}
+        self.hooks = [
+            {"id": number, "topic": f"order.{topic}", "status": "active"}
+            for number, topic in enumerate(("updated", "created", "deleted"), 1)
+        ]
+        self.lists_all_variations = True
+        self.orders, self.products = {}, {}
+        self.notes, self.refunds, self.fulfillments = defaultdict(list), defaultdict(list), defaultdict(list)
+        self._ids, self._skus, self._prices, self._emails = count(11), {}, {}, defaultdict(int)
+        self._line_skus = {}
+
+    def settings(self):
+        secrets = {"key": self.key, "secret": self.secret, "webhook_secret": "fakewebhooksecret"}
+        return {"platform": "woocommerce", "url": self.url, **secrets}
+
+    def use_tls(self, context: ssl.SSLContext) -> None:
+        self._server.socket = context.wrap_socket(self._server.socket, server_side=True)
+        self.url = self.url.replace("http:", "https:")
+
+    # Customers and staff
+
+    def add_product(self, sku, *, price=1000, stock=0, virtual=False, parent=0):
+        """With `parent`, add a variation of that product. Return the ID."""
+        with self.lock:
+            product = next(self._ids)
+            self.products[product] = RECORDINGS["variation-parent-stock" if parent else "product-tea-book"] | {
+                "id": product,
+                "parent_id": parent,
+                "name": f"{sku} &amp; more",
+                "sku": sku,
+                "virtual": virtual,
+                "manage_stock": stock is not None,
+                "stock_quantity": stock,
+            }
+            if parent:
+                self.products[parent]["type"] = "variable"
+            self._skus[sku], self._prices[product] = product, price
+            return product
+
+    def checkout(self, units, *, paid=True, street="Torstraße 1", method=""):
+        with self.lock:
+            for sku, quantity in units.items():
+                if (stock := self._stock(self._skus[sku])) and stock["stock_quantity"] < quantity:
+                    raise NotPossible(f"{sku} is sold out")
+            template, number = RECORDINGS["order-partially-refunded"], next(self._ids)
+            order = self.orders[number] = template | {
+                "id": number,
+                "number": str(number),
+                "status": "pending",
+                "payment_method": method or ("stripe" if paid else "bacs"),
+                "billing": template["billing"] | {"address_1": street},
+                "shipping": template["shipping"] | {"address_1": street},
+                "line_items": [self._line(sku, quantity) for sku, quantity in units.items()],
+                **{name: [] for name in ("meta_data", "fee_lines", "coupon_lines", "tax_lines", "refunds")},
+                **self._date("created"),
+                "date_paid": None,
+                "date_paid_gmt": None,
+            }
+            _calculate(order)
+            self._set_status(order, "processing" if paid else "on-hold", "order.created")
+            return str(number)
+
+    def pay(self, order):
+        with self.lock:
+            if self._order(order, "on-hold", "pending", "failed")["date_paid"]:
+                raise NotPossible("the order is paid")
+            self.set_status(order, "processing")
+
+    def hold(self, order, *, held=True):
+        with self.lock:
+            if not self._order(order, "processing" if held else "on-hold")["date_paid"] and not held:
+                raise NotPossible("the order waits for its payment")
+            self.set_status(order, "on-hold" if held else "processing")
+
+    def cancel(self, order):
+        with self.lock:
+            self._set_status(self._order(order, *self.statuses - _ENDED), "cancelled")
+
+    def delete(self, order):
+        with self.lock:
+            self._set_status(self._order(order, *self.statuses - {"trash"}), "trash", "order.deleted")
+
+    def set_status(self, order, status):
+        with self.lock:
+            self._set_status(self.orders[int(order)], status)
+
+    def set_quantity(self, order, sku, quantity):
+        """Staff must put a processing order on hold for an edit. This includes that step and the release."""
+        with self.lock:
+            found = self._order(order, "pending", "on-hold", "processing")
+            line = self._find_line(found, sku)
+            if quantity == (line["quantity"] if line else 0) or (line and quantity < self._refunded(found, line)):
+                raise NotPossible("the quantity is unchanged, or less than was refunded")
+            if not line:
+                found["line_items"].append(line := self._line(sku, quantity))
+            line |= {"quantity": quantity, **_amounts(self._prices[self._skus[sku]] * quantity)}
+            if found["status"] != "pending":
+                self._reduce_to(line, quantity - self._refunded(found, line))
+            found["line_items"] = [each for each in found["line_items"] if each["quantity"]]
+            _calculate(found)
+            self._save(found)
+
+    def change_address(self, order, street):
+        with self.lock:
+            found = self._order(order, *self.statuses - {"trash"})
+            found["shipping"] = found["shipping"] | {"address_1": street}
+            self._save(found)
+
+    def refund(self, order, units=None, *, amount=0):
+        with self.lock:
+            found, template = self._order(order, "processing", "on-hold", "completed"), RECORDINGS["refund-partial"]
+            lines = [(self._find_line(found, sku), sku, quantity) for sku, quantity in (units or {}).items()]
+            amount = sum(self._prices[self._skus[sku]] * quantity for _, sku, quantity in lines) or amount
+            left = _cents(found["total"]) + sum(_cents(refund["total"]) for refund in found["refunds"])
+            if not (found["date_paid"] and 0 < amount <= left) or any(
+                not line or quantity > line["quantity"] - self._refunded(found, line) for line, _, quantity in lines
+            ):
+                raise NotPossible("the refund exceeds what is left")
+            refund = template | {"id": next(self._ids), "amount": _decimal(amount), "line_items": []}
+            for line, sku, quantity in lines:
+                self._reduce_to(line, max(_reduced(line) - quantity, 0))
+                meta = [_meta("_refunded_item_id", str(line["id"]))]
+                amounts = _amounts(-self._prices[self._skus[sku]] * quantity)
+                refund["line_items"].append(
+                    line | amounts | {"id": next(self._ids), "quantity": -quantity, "meta_data": meta}
+                )
+            self._add_refund(found, refund)
+            self._set_status(found, "refunded" if amount == left else found["status"])
+
+    def ship(self, order, tracking=""):
+        """Complete the order. A tracking number is stored as the Shipment Tracking extension does."""
+        with self.lock:
+            found = self._order(order, "processing")
+            if tracking:
+                item = {"tracking_id": f"t{order}", "tracking_provider": "DHL", "tracking_number": tracking}
+                _set_meta(found, "_wc_shipment_tracking_items", [item])
+            self._set_status(found, "completed")
+
+    def fulfill(self, order, units, tracking):
+        """Record one of WooCommerce's order fulfillments, which leaves the status alone."""
+        with self.lock:
+            found = self.orders[int(order)]
+            items = [{"item_id": self._find_line(found, sku)["id"], "qty": quantity} for sku, quantity in units.items()]
+            meta = [_meta("_items", items), _meta("_tracking_number", tracking)]
+            fulfillment = RECORDINGS["fulfillment"] | {"id": next(self._ids), "entity_id": order, "meta_data": meta}
+            self.fulfillments[found["id"]].append(fulfillment)
+            _set_meta(found, "_fulfillment_status", "partially_fulfilled")
+            self._save(found)
+
+    # Observations
+
+    def available(self, sku):
+        return self._stock(self._skus[sku])["stock_quantity"]
+
+    def wanted(self, order):
+        found = self.orders[int(order)]
+        units = {line["sku"]: line["quantity"] - self._refunded(found, line) for line in found["line_items"]}
+        return {} if found["status"] in _ENDED else {sku: quantity for sku, quantity in units.items() if quantity}
+
+    def street(self, order):
+        return self.orders[int(order)]["shipping"]["address_1"]
+
+    def state(self, order):
+        status = self.orders[int(order)]["status"]
+        return "ended" if status in _ENDED else {"processing": "open", "completed": "completed"}.get(status, "waiting")
+
+    def reports(self, order):
+        found = (re.search(r'data-orderwright="\d+/(.*?)/.*?/(.*?)"', note["note"]) for note in self.notes[int(order)])
+        return [
+            (unquote(match[2]), {self._line_skus[int(i)]: int(n) for i, n in re.findall(r"(\d+)x(\d+)", match[1])})
+            for match in found
+            if match
+        ]
+
+    def shipping_emails(self, order):
+        """A customer note and the completion each send one."""
+        return self._emails[int(order)]
+
+    # The API
+
+    def respond(self, request: Request) -> Reply:
+        target = urlsplit(request.target)
+        query, headers = dict(parse_qsl(target.query)), {"Content-Type": "application/json; charset=UTF-8"}
+        if not target.path.startswith("/wp-json/wc/v3/"):
+            return 404, {"Content-Type": "text/html"}, b"<html><h1>Not Found</h1></html>"
+        try:
+            self._authenticate(request, target.path, query)
+            method, path = query.get("_method", request.method), target.path.split("/")[4:]
+            path = [int(part) if part.isdecimal() else part for part in path]
+            if method == "GET":
+                result = self._get(path, query, headers)
+            else:
+                result = self._write(method, path, json.loads(request.body or "{}"))
+        except ApiError as error:
+            return error.status, headers, json.dumps(error.body).encode()
+        result = [_select(item, query) for item in result] if isinstance(result, list) else _select(result, query)
+        return 201 if method == "POST" and path[-1] == "notes" else 200, headers, json.dumps(result).encode()
+
+    def _authenticate(self, request, path, query):
+        """Accept Basic authentication and keys in the query only with TLS."""
+        basic = "Basic " + b64encode(f"{self.key}:{self.secret}".encode()).decode()
+        in_query = (query.get("consumer_key"), query.get("consumer_secret")) == (self.key, self.secret)
+        if not (self.url.startswith("https:") and (in_query or request.headers.get("authorization") == basic)):
+            if "oauth_signature" not in query:
+                raise ApiError(401, "woocommerce_rest_cannot_view")
+            pairs = [f"{name}={quote(query[name], safe='')}" for name in sorted(query) if name != "oauth_signature"]
+            text = f"{request.method}&{quote(self.url + path, safe='')}&{quote('&'.join(pairs), safe='')}"
+            signature = b64encode(hmac.digest(f"{self.secret}&".encode(), text.encode(), "sha256")).decode()
+            if (query["oauth_consumer_key"], query["oauth_signature"]) != (self.key, signature):
+                raise ApiError(401, "woocommerce_rest_authentication_error")
+        if request.method != "GET" and not self.can_write:
+            raise ApiError(401, "woocommerce_rest_authentication_error")
+
+    def _get(self, path, query, headers):  # noqa: PLR0911 - one case per route
+        match path:
+            case ["orders"]:
+                return [self._view_order(order) for order in _page(self._find_orders(query), query, headers)]
+            case ["orders", int(order)]:
+                return self._view_order(self._existing(order, 404))
+            case ["orders", int(order), "notes"]:
+                return self.notes[self._existing(order, 404)["id"]][::-1]
+            case ["orders", int(order), "refunds"]:
+                return _page(self.refunds[self._existing(order, 404)["id"]], query, headers)
+            case ["orders", int(order), "fulfillments"] if self.fulfillments:
+                return self.fulfillments.get(order, [])
+            case ["products"]:
+                return self._list_products({0}, query, headers)
+            case ["products", int(parent), "variations"]:
+                return self._list_products({parent}, query, headers)
+            case ["variations"] if self.lists_all_variations:
+                return self._list_products(set(map(int, query["parent"].split(","))), query, headers)
+            case ["settings", group, name] if f"{group}/{name}" in self.options:
+                return {"id": name, "value": self.options[f"{group}/{name}"]}
+            case ["webhooks"]:
+                return _page(self.hooks, query, headers)
+        raise ApiError(404, "rest_no_route")
+
+    def _write(self, method, path, body):
+        match path:
+            case ["orders", "batch"]:
+                return _batch(body, self._update_order)
+            case ["orders", int(order)] if method == "DELETE":
+                before = self._view_order(self._existing(order, 404))
+                self.delete(order)
+                return before
+            case ["orders", int(order)]:
+                return self._update_order(body | {"id": order})
+            case ["orders", int(order), "notes"]:  # a note does not change the order's modification time
+                note = {"id": next(self._ids), "note": body["note"], "customer_note": body.get("customer_note", False)}
+                self.notes[self._existing(order, 404)["id"]].append(note)
+                self._emails[order] += note["customer_note"] and self.options[NOTE_EMAIL] == "yes"
+                return note
+            case ["products", "batch"]:
+                return _batch(body, lambda change: self._update_product(0, change))
+            case ["products", int(parent), "variations", "batch"]:
+                return _batch(body, lambda change: self._update_product(parent, change))
+        raise ApiError(404, "rest_no_route")
+
+    def _find_orders(self, query):
+        statuses = set(query.get("status", "any").split(","))
+        if statuses - self.statuses - {"any"}:
+            raise ApiError(400, "rest_invalid_param")
+        if "any" in statuses:
+            statuses = self.statuses - {"trash", "checkout-draft"}
+        column = "date_modified_gmt" if query.get("dates_are_gmt") == "true" else "date_modified"
+        after, before = _bound(query.get("modified_after", "0")), _bound(query.get("modified_before", "9"))
+        orders = _included(self.orders, query)
+        return [order for order in orders if order["status"] in statuses and after < order[column] < before]
+
+    def _list_products(self, parents, query, headers):
+        status = query.get("status", "any")
+        products = [
+            product
+            for product in _included(self.products, query)
+            if product["parent_id"] in parents
+            and (product["status"] != "trash" if status == "any" else product["status"] == status)
+        ]
+        return [self._view_product(product) for product in _page(products, query, headers)]
+
+    def _update_order(self, change):
+        order = self._existing(change["id"], 400)
+        for entry in change.get("meta_data", []):
+            _set_meta(order, entry["key"], entry["value"])
+        status = change.get("status", order["status"])  # WooCommerce accepts any change
+        if status == "completed" != order["status"]:
+            self._emails[order["id"]] += self.options[COMPLETED_EMAIL] == "yes"
+        self._set_status(order, status)
+        return self._view_order(order)
+
+    def _update_product(self, parent, change):
+        product = self.products.get(change["id"])
+        if not product or product["parent_id"] != parent:
+            raise ApiError(400, f"woocommerce_rest_product_{'variation_' if parent else ''}invalid_id")
+        if product["manage_stock"] and self.options[MANAGE_STOCK] == "yes":
+            product["stock_quantity"] = change["stock_quantity"]
+        return self._view_product(product)
+
+    def _view_product(self, product):
+        if self.options[MANAGE_STOCK] == "no":
+            return product | {"manage_stock": False}
+        if not (parent := self.products.get(product["parent_id"])):
+            return product
+        inherited = {"manage_stock": "parent", "stock_quantity": parent["stock_quantity"]}
+        uses_parent = parent["manage_stock"] and not product["manage_stock"]
+        return product | {"sku": product["sku"] or parent["sku"]} | (inherited if uses_parent else {})
+
+    def _view_order(self, order):
+        """A line has the SKU that its product has now. A deleted product's ID becomes 0."""
+        lines = []
+        for line in order["line_items"]:
+            ids = {key: line[key] if line[key] in self.products else 0 for key in ("product_id", "variation_id")}
+            product = self.products.get(ids["variation_id"] or ids["product_id"])
+            lines.append(line | ids | {"sku": product and self._view_product(product)["sku"]})
+        return order | {"line_items": lines}
+
+    # The shop's rules
+
+    def _existing(self, order, status):
+        if order not in self.orders:
+            raise ApiError(status, "woocommerce_rest_shop_order_invalid_id")
+        return self.orders[order]
+
+    def _order(self, order, *statuses):
+        if (found := self.orders[int(order)])["status"] not in statuses:
+            raise NotPossible(f"the order has the status {found['status']}")
+        return found
+
+    def _line(self, sku, quantity):
+        product, line = self.products[self._skus[sku]], next(self._ids)
+        self._line_skus[line] = sku
+        return RECORDINGS["order-partially-refunded"]["line_items"][0] | {
+            "id": line,
+            "name": product["name"],
+            "sku": sku,
+            "product_id": product["parent_id"] or product["id"],
+            "variation_id": product["parent_id"] and product["id"],
+            "quantity": quantity,
+            "meta_data": [],
+            **_amounts(self._prices[product["id"]] * quantity),
+        }
+
+    @staticmethod
+    def _find_line(order, sku):
+        return next((line for line in order["line_items"] if line["sku"] == sku), None)
+
+    def _refunded(self, order, line):
+        items = [item for refund in self.refunds.get(order["id"], []) for item in refund["line_items"]]
+        return -sum(item["quantity"] for item in items if item["meta_data"][0]["value"] == str(line["id"]))
+
+    def _add_refund(self, order, refund):
+        self.refunds[order["id"]].append(refund)
+        order["refunds"].insert(0, {"id": refund["id"], "reason": "", "total": f"-{refund['amount']}"})
+
+    def _stock(self, product):
+        """Return the product that counts the units, if any."""
+        found = self.products.get(product)
+        return found and (found if found["manage_stock"] else self._stock(found["parent_id"]))
+
+    def _reduce_to(self, line, units):
+        if stock := self._stock(line["variation_id"] or line["product_id"]):
+            stock["stock_quantity"] -= units - _reduced(line)
+            line["meta_data"] = [_meta("_reduced_stock", str(units))] if units else []
+
+    def _set_status(self, order, status, topic="order.updated"):
+        """The statuses failed, refunded and trash do not restock."""
+        is_new, order["status"] = status != order["status"], status
+        if status in {"processing", "on-hold", "completed"} and not order.get("_stock_reduced"):
+            order["_stock_reduced"] = True
+            for line in order["line_items"]:
+                self._reduce_to(line, line["quantity"])
+        elif status in {"cancelled", "pending"} and order.pop("_stock_reduced", False):
+            for line in order["line_items"]:
+                self._reduce_to(line, 0)
+        pays = status == "completed" or (status == "processing" and order["payment_method"] != "cod")
+        if pays and not order["date_paid"]:
+            order |= self._date("paid")
+        left = _cents(order["total"]) + sum(_cents(refund["total"]) for refund in order["refunds"])
+        if is_new and status == "refunded" and left > 0:
+            rest = {"id": next(self._ids), "amount": _decimal(left), "line_items": []}
+            self._add_refund(order, RECORDINGS["refund-partial"] | rest)
+        self._save(order, topic)
+
+    def _save(self, order, topic="order.updated"):
+        order |= self._date("modified")
+        body = json.dumps({"id": order["id"]} if topic == "order.deleted" else _select(order, {})).encode()
+        signature = b64encode(hmac.digest(self.settings()["webhook_secret"].encode(), body, "sha256")).decode()
+        headers = {"Content-Type": "application/json", "X-WC-Webhook-Topic": topic, "X-WC-Webhook-Signature": signature}
+        self.webhooks.append((headers, body))
+
+    def _date(self, name):
+        now = self.now.replace(tzinfo=None, microsecond=0)
+        return {f"date_{name}": (now + _OFFSET).isoformat(), f"date_{name}_gmt": now.isoformat()}
+
+
+def _included(resources, query):
+    if "include" not in query:
+        return resources.values()
+    return [resources[each] for each in set(map(int, query["include"].split(","))) if each in resources]
+
+
+def _bound(text):
+    """WooCommerce converts a time with the suffix Z to local time, even if it compares it with UTC."""
+    return (datetime.fromisoformat(text[:-1]) + _OFFSET).isoformat() if text.endswith("Z") else text
+
+
+def _page(items, query, headers):
+    size, offset = int(query.get("per_page", 10)), int(query.get("offset", 0))
+    if not 1 <= size <= 100:
+        raise ApiError(400, "rest_invalid_param")
+    headers["X-WP-Total"] = str(len(items))
+    column = "date_modified" if query.get("orderby") == "modified" else "id"
+    ordered = sorted(items, key=lambda item: (item[column], item["id"]), reverse=query.get("order") != "asc")
+    return ordered[offset : offset + size]
+
+
+def _select(item, query):
+    fields = query["_fields"].split(",") if "_fields" in query else item
+    item = {name: item[name] for name in fields if name in item and name != "_stock_reduced"}
+    if "include_meta" in query and "meta_data" in item:
+        item["meta_data"] = [entry for entry in item["meta_data"] if entry["key"] in query["include_meta"].split(",")]
+    return item
+
+
+def _batch(body, update):
+    if len(body["update"]) > 100:
+        raise ApiError(413, "woocommerce_rest_request_entity_too_large")
+    results = []
+    for change in body["update"]:
+        try:
+            results.append(_select(update(change), {}))
+        except ApiError as error:
+            results.append({"id": change["id"], "error": error.body})
+    return {"update": results} if results else []
+
+
+def _calculate(order):
+    net, tax = (sum(_cents(line[key]) for line in order["line_items"]) for key in ("total", "total_tax"))
+    order |= {"discount_total": "0.00", "discount_tax": "0.00", "cart_tax": _decimal(tax)}
+    order |= {"total_tax": _decimal(tax + _SHIPPING_TAX), "total": _decimal(net + tax + _SHIPPING + _SHIPPING_TAX)}
+
+
+def _amounts(gross):
+    net = round(gross / 1.19)
+    total, tax = _decimal(net), _decimal(gross - net)
+    return {"subtotal": total, "total": total, "subtotal_tax": tax, "total_tax": tax, "taxes": []}
+
+
+def _reduced(line):
+    return sum(int(entry["value"]) for entry in line["meta_data"] if entry["key"] == "_reduced_stock")
+
+
+def _meta(key, value):
+    return {"id": 1, "key": key, "value": value}
+
+
+def _set_meta(order, key, value):
+    order["meta_data"] = [entry for entry in order["meta_data"] if entry["key"] != key] + [_meta(key, value)]
+
+
+def _decimal(cents):
+    return f"{cents / 100:.2f}"
+
+
+def _cents(text):
+    return int(Decimal(text) * 100)

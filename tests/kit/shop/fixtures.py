@@ -1,0 +1,16 @@
+"""The `shop` fixture: an in-process pipeline on a PostgreSQL test database."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.kit.shop.faulty_stores import FaultyPostgres
+from tests.kit.shop.shop import PostgresShop, RecordingGateway, Shop
+
+
+@pytest.fixture
+def shop(database: str) -> Iterator[PostgresShop]:
+    shop = Shop(FaultyPostgres(database), RecordingGateway())
+    yield shop
+    shop.close()
+    shop.store.close()

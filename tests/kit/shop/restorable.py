@@ -1,0 +1,191 @@
+"""A single-threaded pipeline in memory whose store can be backed up and restored, while the providers keep their state.
+
+Its order `o1` has 3 cups (EUR 10), a pot (EUR 30) and shipping (EUR 4.99).
+"""
+
+from collections import Counter
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+import orjson
+from msgspec import structs
+
+from orderwright import commands as c
+from orderwright.application.engine.job_queue_repair import rebuild_job_queue
+from orderwright.application.ports.store import AppendRequest
+from orderwright.application.reconcile.payments import PaymentReconciler
+from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.recovery.orders import OrderRecovery
+from orderwright.domain.outside import ListedCall
+from orderwright.domain.process import Policy
+from orderwright.domain.process.core.restore import Restore
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.gateways import responses
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.gateways.lost_calls import LabelHistory, PaymentHistory, services_without_history
+from orderwright.infrastructure.simulator import transaction_list
+from orderwright.infrastructure.simulator.settings import Behavior
+from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
+from tests.kit.examples import an_order
+from tests.kit.payments.storage import Bindings
+from tests.kit.servers.stripe import InProcessAccount
+from tests.kit.shop.faulty_stores import FaultyMemory
+from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import WAREHOUSES, RecordingGateway, Shop, order_placed_request
+
+KEYS_EXPIRED = timedelta(days=2)
+STRIPE = Policy(sync_payments=True, paid_before=("pi_", "cs_"))
+"""A shop with such a policy takes payments through the fake Stripe."""
+FOREVER_S = 10**7
+_CONTROLS = {"Authorized": "payment", "LabelPurchased": "carrier", "PickAccepted": "warehouse"}
+
+
+class RestorableShop(ReturnsShop):
+    """By default, the simulator's keys expire after a day, but its lookups and its ledger do not."""
+
+    warehouses = WAREHOUSES
+
+    def __init__(self, policy=None, *, has_ledger=True, **behavior):
+        Shop.__init__(self, FaultyMemory(), RecordingGateway())
+        self.clock, self.has_ledger, self.policy = self.store.clock, has_ledger, policy or Policy()
+        self.clock.now = datetime.now(UTC)
+        self.world.services = InProcessServices(Behavior(**{"inquiry_ttl_s": FOREVER_S, **behavior}), clock=self.clock)
+        self.use(self.world.services.gateways())
+        if self.policy.paid_before:
+            self.stripe = InProcessAccount(RequestHandler(lambda: self.clock().timestamp()))
+            self.use(replace(self.router, payments=self.stripe.gateway(bindings=Bindings())))
+        self._start()
+
+    def token(self, kind, amount=4499, **fields):
+        """Return a Stripe token for a "saved card", an authorized "checkout" or a "prepaid" one."""
+        if kind == "saved card":
+            customer = self.stripe.customer()
+            method = self.stripe.post("payment_methods/pm_card_visa/attach", {"customer": customer})["id"]
+            return f"{customer}/{method}"
+        return self.stripe.paid(amount, capture_method="automatic" if kind == "prepaid" else "manual", **fields)
+
+    def at_stripe(self):
+        """Return the amount received per payment, and the amount of each refund."""
+        intents, refunds = self.stripe.all("payment_intent"), self.stripe.all("refund")
+        return [intent["amount_received"] for intent in intents], [refund["amount"] for refund in refunds]
+
+    def use(self, router, links=None):
+        self.router, self.world._outside = router, DecryptingGateway(router, self.world.key_store, links=links)
+
+    def _start(self):
+        self.close()
+        self.workers.clear()
+        self.handler = replace(
+            self.handler,
+            store=self.store,
+            policy=self.policy,
+            warehouses=[item.id for item in self.warehouses],
+            key_store=self.world.key_store,
+        )
+        self.worker(lease=timedelta(days=9999), warehouses=self.warehouses)
+
+    def place(self, order_id="o1", *lines, **changes):
+        """Accept an order without processing it."""
+        placed = structs.replace(an_order(*lines, order_id=order_id), **changes)
+        self.store.append([order_placed_request(placed, self.store, self.policy)])
+
+    def back_up(self):
+        return self.store.head(), self.clock.now
+
+    def commit_positions(self):
+        """Return the position of the last event of each append. A backup never splits one."""
+        events = self.store.read_all(after=0, limit=100_000)
+        return [
+            row.position
+            for row, following in zip(events, [*events[1:], None], strict=True)
+            if not following or following.meta != row.meta
+        ]
+
+    def restore(self, backup, after=KEYS_EXPIRED):
+        """Keep only the events of the backup, and let the workers detect a new timeline."""
+        head, since = backup
+        events = self.store.read_all(after=0, up_to=head, limit=100_000) if head else []
+        self.clock.advance(after)
+        self.store = FaultyMemory(self.clock)
+        for row in events:
+            request = AppendRequest(
+                lock=row.stream,
+                expected={row.stream: row.version - 1},
+                events=[(row.stream, row.event)],
+                meta=structs.replace(row.meta, command_id=f"restored:{row.position}"),
+            )
+            assert self.store.append([request])[0].outcome == "appended"
+        rebuild_job_queue(self.store, self.policy)
+        named = [(type(row.event).__name__, row.event) for row in events if getattr(row.event, "reference", True)]
+        controls = {_CONTROLS[name]: event.key for name, event in named if name in _CONTROLS}
+        self.store.restore = Restore(at=self.clock.now, since=since, controls=controls)
+        self.clock.advance(timedelta(seconds=1))
+        self._start()
+
+    def recover(self, *, dry_run=False, erased=()):
+        """Do what `orderwright recover` does with the orders. Return (result, detail) by order ID."""
+        recovery = OrderRecovery(
+            handler=self.handler, providers=self, warehouses=self.warehouses, actor="test", dry_run=dry_run
+        )
+        self.recovery = recovery
+        restore = recovery.with_listed_calls(structs.replace(self.store.restore, at=self.clock.now, confirmed=True))
+        if not dry_run:
+            self.store.restore = restore
+        outcomes = {item.order_id: (item.result, item.detail) for item in recovery.check_orders(restore, erased)}
+        self.clock.advance(timedelta(seconds=1))
+        return outcomes
+
+    def release(self, order_id="o1"):
+        self.do(c.ReleaseOrder(order_id))
+
+    # --- the port `Providers` ---
+
+    def list_payments(self, since):
+        if isinstance(self.router.payments, PaymentHistory):
+            return self.router.payments.list_calls(since)
+        if not self.has_ledger:
+            return None
+        return [
+            ListedCall(key=e.key, operation=e.operation, reference=e.reference, amount=e.amount, at=e.at)
+            for e in self._statement()
+        ]
+
+    def list_labels(self, since):
+        return self.router.carrier.list_calls(since) if isinstance(self.router.carrier, LabelHistory) else ()
+
+    def find(self, request):
+        return self.world.call(request, inquire_first=False, before_acting=lambda: None)
+
+    def without_history(self, controls):
+        return services_without_history(self.router, controls)
+
+    # --- what the simulator has done ---
+
+    def _statement(self):
+        cursor = "start"
+        while cursor:
+            page = transaction_list.page(self.world.services.simulator.ledger, cursor)
+            yield from (entry.to_domain() for entry in responses.MOVEMENTS.validate_json(orjson.dumps(page)).movements)
+            cursor = page["next"]
+
+    def effects(self):
+        """Return the number of rows in each of the simulator's tables of money and goods."""
+        tables = ("authorizations", "captures", "voids", "refunds", "labels", "scans", "picks")
+        return {table: count for table in tables if (count := len(self.ledger(table)))}
+
+    def repeated_keys(self):
+        tables = ("authorizations", "captures", "voids", "refunds", "labels", "picks")
+        return [
+            key for key, count in Counter(row["key"] for t in tables for row in self.ledger(t)).items() if count > 1
+        ]
+
+    def differences(self):
+        """Return what `orderwright reconcile` would list."""
+        payments = PaymentReconciler(self.store, [list(self._statement())]).compare()
+        return [f"{item.kind}: {item.subject}" for item in (*payments, *reconcile_stock(self.store))]
+
+    def holds(self, order_id="o1"):
+        return [str(reason) for reason in self.view(order_id).order.holds]
+
+    def dead_letters(self):
+        return {str(job.key): job.last_error for job in self.store.runs() if job.state == "dead"}

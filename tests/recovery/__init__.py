@@ -1,1 +1,0 @@
-"""Restore tests: the providers remember calls that the database has lost."""

@@ -1,1 +1,0 @@
-"""Returns, exchanges and reshipments, tested through the real commands and worker."""

@@ -1,0 +1,225 @@
+"""Static checks of docker-compose.yml and the Dockerfile, and tests of the setup scripts. Docker is not required."""
+
+import importlib.util
+import re
+import secrets
+import subprocess
+from collections.abc import Iterable
+from itertools import takewhile
+from pathlib import Path
+from typing import Any
+
+import psycopg
+import pytest
+import yaml
+from psycopg import sql
+from psycopg.conninfo import make_conninfo
+
+from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
+from tests.kit.paths import ROOT
+from tests.system.deploy.manifests import is_command, is_setting
+
+COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
+SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
+PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
+OPTIONAL_ROLES = {"api", "dashboard", "webhooks", "customer", "alerts"}
+ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", *OPTIONAL_ROLES}
+ONE_SHOT_SERVICES = {"migrate", "logins", "queues", "secrets"}
+LOGIN = {"projector": "projector", "migrate": "owner"}
+
+
+def test_every_role_is_defined_and_scalable() -> None:
+    assert SERVICES.keys() > ROLES
+    assert not any("container_name" in service for service in SERVICES.values())
+
+
+def test_only_optional_services_publish_ports_and_only_on_loopback() -> None:
+    for service in SERVICES.values():
+        assert all(service["profiles"] and port.startswith("127.0.0.1:") for port in service.get("ports", []))
+
+
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "cli"}))
+def test_services_run_commands_that_exist_with_settings_that_exist(name: str) -> None:
+    assert is_command(PRODUCT_SERVICES[name]["command"])
+    assert all(is_setting(variable) for variable in PRODUCT_SERVICES[name]["environment"])
+
+
+def test_an_image_is_built_by_one_service_which_all_others_wait_for() -> None:
+    """Parallel builds of the same image name conflict."""
+    assert [name for name, service in PRODUCT_SERVICES.items() if "build" in service] == ["secrets"]
+    for name in PRODUCT_SERVICES.keys() - {"secrets", "cli"}:
+        assert "secrets" in waits_for(name)
+
+
+def waits_for(name: str) -> set[str]:
+    direct = set(SERVICES[name].get("depends_on", {}))
+    return direct.union(*(waits_for(other) for other in direct))
+
+
+def test_roles_keep_the_last_good_settings() -> None:
+    for name in ROLES:
+        assert "state:/var/lib/orderwright" in SERVICES[name]["volumes"]
+
+
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES))
+def test_containers_are_unprivileged_and_memory_limited(name: str) -> None:
+    service = PRODUCT_SERVICES[name]
+    assert service["read_only"]
+    assert service["cap_drop"] == ["ALL"]
+    assert "no-new-privileges:true" in service["security_opt"]
+    assert service["mem_limit"]
+
+
+@pytest.mark.parametrize("name", sorted(SERVICES))
+def test_dependencies_are_one_shot_or_have_health_checks(name: str) -> None:
+    for other, dependency in SERVICES[name].get("depends_on", {}).items():
+        if dependency["condition"] == "service_completed_successfully":
+            assert other in ONE_SHOT_SERVICES
+        else:
+            assert "test" in SERVICES[other]["healthcheck"]
+
+
+@pytest.mark.parametrize("name", sorted(ROLES))
+def test_roles_have_health_checks_and_time_to_drain(name: str) -> None:
+    assert SERVICES[name]["healthcheck"]["test"] == ["CMD", "orderwright", "health", "live"]
+    grace = Settings.model_fields["grace_s"].default
+    assert int(SERVICES[name]["stop_grace_period"].removesuffix("s")) > grace + 10
+
+
+def test_volumes_are_declared_and_used() -> None:
+    used = {mount.split(":")[0] for service in SERVICES.values() for mount in service.get("volumes", [])}
+    assert {mount for mount in used if not mount.startswith((".", "${SETTINGS_FILE"))} == COMPOSE["volumes"].keys()
+
+
+def test_services_that_need_settings_start_only_on_request() -> None:
+    assert {name: SERVICES[name].get("profiles") for name in ROLES} == {
+        name: [name] if name in OPTIONAL_ROLES else None for name in ROLES
+    }
+
+
+def test_services_that_name_the_settings_file_mount_it() -> None:
+    for service in PRODUCT_SERVICES.values():
+        if path := service["environment"].get("ORDERWRIGHT_CONFIG"):
+            assert f"${{SETTINGS_FILE:-./deploy/compose/settings.toml}}:{path}:ro" in service["volumes"]
+    settings, origins = load(environment={}, file=ROOT / "deploy" / "compose" / "settings.toml")
+    assert (settings, set(origins.values())) == (Settings(), {"default"})
+
+
+@pytest.mark.parametrize("name", ["cli", "migrate"])
+def test_operator_commands_keep_the_erasure_log_on_the_volume_that_earlier_releases_used(name: str) -> None:
+    assert SERVICES[name]["environment"]["ORDERWRIGHT_ERASURE_LOG_FILE"] == f"/var/lib/orderwright/{ERASURE_LOG_FILE}"
+    assert "state:/var/lib/orderwright" in SERVICES[name]["volumes"]
+
+
+def test_operator_commands_have_the_worker_settings_and_start_no_worker() -> None:
+    """`orderwright recover` calls the providers while the workers are stopped."""
+    cli, worker = SERVICES["cli"], SERVICES["worker"]
+    assert worker["environment"].items() <= cli["environment"].items()
+    assert cli["volumes"] == worker["volumes"]
+    assert not waits_for("cli")
+
+
+def test_no_password_is_in_the_file() -> None:
+    text = (ROOT / "docker-compose.yml").read_text()
+    assert not re.search(r"://[^/\s]*:[^/\s]*@", text)
+    assert not re.search(r"PASS(WORD)?: ", text)
+
+
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "simulator"}))
+def test_each_service_mounts_only_its_own_credentials(name: str) -> None:
+    mounted = [mount for mount in PRODUCT_SERVICES[name]["volumes"] if "secrets" in mount]
+    assert mounted == [f"{LOGIN.get(name, 'writer')}-secrets:/run/secrets:ro"]
+
+
+def test_projectors_have_no_login_at_the_broker() -> None:
+    files = {name: PRODUCT_SERVICES[name]["environment"].get("ORDERWRIGHT_BROKER_URL_FILE") for name in ROLES}
+    assert files == {name: None if name == "projector" else "/run/secrets/broker_url" for name in ROLES}
+
+
+def test_secrets_are_generated_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = load_script("make_secrets")
+    for name in ("postgres", "rabbitmq", *script.LOGINS):
+        (tmp_path / name).mkdir()
+    monkeypatch.setattr(script, "SECRETS_DIR", tmp_path)
+    script.main()
+    generated = {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
+    script.main()
+    assert generated == {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
+    password = (tmp_path / "postgres" / "password").read_text()
+    assert password in (tmp_path / "owner" / "database_url").read_text()
+    assert not any(password in generated[tmp_path / kind / "database_url"] for kind in ("writer", "projector"))
+    assert len(password) >= 40
+    assert {path.parent.name for path in generated if path.name == "broker_url"} == {"owner", "writer"}
+
+
+def test_logins_have_least_privilege_and_support_password_rotation(
+    tmp_path: Path, database: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    script = load_script("make_logins")
+    names = {kind: f"ow_{kind}_{secrets.token_hex(4)}" for kind in script.ROLES}
+    monkeypatch.setattr(script, "SECRETS_DIR", tmp_path)
+    write_url(tmp_path / "owner", database)
+    try:
+        for password in ("first", "second"):
+            urls = {kind: make_conninfo(database, user=name, password=password) for kind, name in names.items()}
+            for kind, url in urls.items():
+                write_url(tmp_path / kind, url)
+            script.main()
+            can_insert = [may_add_events(url) for url in urls.values()]
+            assert dict(zip(urls, can_insert, strict=True)) == {"writer": True, "projector": False}
+    finally:
+        drop_roles(database, names.values())
+
+
+def load_script(name: str) -> Any:
+    spec = importlib.util.spec_from_file_location(name, ROOT / "deploy" / "compose" / f"{name}.py")
+    assert spec is not None
+    assert spec.loader is not None
+    script = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(script)
+    return script
+
+
+def write_url(directory: Path, url: str) -> None:
+    directory.mkdir(exist_ok=True)
+    (directory / "database_url").write_text(url)
+
+
+def may_add_events(url: str) -> bool:
+    with psycopg.connect(url) as connection:
+        return connection.execute("SELECT has_table_privilege('events', 'INSERT')").fetchone() == (True,)
+
+
+def drop_roles(database: str, names: Iterable[str]) -> None:
+    with psycopg.connect(database, autocommit=True) as connection:
+        for name in names:
+            for statement in ("DROP OWNED BY {} CASCADE", "DROP ROLE {}"):
+                connection.execute(sql.SQL(statement).format(sql.Identifier(name)))
+
+
+def test_image_has_a_numeric_user_health_check_and_pinned_dependencies() -> None:
+    text = (ROOT / "Dockerfile").read_text()
+    final = text.rpartition("FROM ")[2]
+    assert re.search(r"^USER \d+:\d+$", final, re.MULTILINE)
+    assert 'CMD ["orderwright", "health", "live"]' in final
+    assert "pip" not in final
+    assert "--require-hashes --no-deps" in text
+    ignored = (ROOT / ".dockerignore").read_text().splitlines()
+    for source in re.findall(r"^COPY (?!--from)(.*) \S+$", text, re.MULTILINE):
+        for path in source.split():
+            assert f"!{path.removesuffix('/*.whl').replace('[d]', 'd')}" in ignored
+
+
+def test_every_copy_source_exists_in_a_fresh_clone() -> None:
+    """A glob may match nothing, but BuildKit requires the directory before it (moby/buildkit#2933)."""
+    listing = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=False)
+    if listing.returncode:
+        pytest.skip("this copy has no Git index")
+    files = [Path(name) for name in listing.stdout.splitlines()]
+    tracked = {path for file in files for path in (file, *file.parents)}
+    for sources in re.findall(r"^COPY (?!--from)(.*) \S+$", (ROOT / "Dockerfile").read_text(), re.MULTILINE):
+        assert Path(sources.split()[0]) in tracked, "the classic builder needs one source that exists"
+        for source in sources.split():
+            before_glob = takewhile(lambda part: not re.search(r"[*?\[]", part), Path(source).parts)
+            assert Path(*before_glob) in tracked, source

@@ -1,0 +1,311 @@
+"""Run the guides to returns, the warehouse, reports and order corrections on the pipeline of the pytest plugin."""
+
+import csv
+import json
+import shutil
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from orderwright import commands
+from orderwright.entrypoints.testing.fixtures import (  # noqa: F401
+    orderwright_pipeline,
+    orderwright_settings,
+    orderwright_template,
+)
+from tests.kit.docs.command_runner import command_runner
+from tests.kit.docs.page import Page, run_script
+from tests.kit.program import order_line
+
+pytestmark = pytest.mark.slow
+
+RETURNS, WAREHOUSE, DASHBOARD, ORDERS = (
+    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders")
+)
+LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
+NEW_ADDRESS = {"name": "Test Customer", "street": "2 Test Street", "city": "Leeds", "country": "GB"}
+
+
+@pytest.fixture(scope="session")
+def orderwright_server(postgres_server):
+    return postgres_server.dsn
+
+
+class Shop:
+    """A stocked pipeline that finishes its work after each command."""
+
+    def __init__(self, pipeline, shell):
+        self.pipeline, self.shell, self.client = pipeline, shell, pipeline.client
+        self.order = self.client.get_order
+        pipeline.configure_services(sample_labels=True)
+        for line in LINES:
+            pipeline.receive_stock(line["sku"], 100)
+        Path("address.json").write_text(json.dumps(NEW_ADDRESS), encoding="utf-8")
+
+    def submit(self, *order_ids, deliver=True, **changes):
+        for order_id in order_ids:
+            self.client.submit(order_line(0, **{"order_id": order_id, "lines": LINES, "total": 3500, **changes}))
+        self.pipeline.run_until_idle(deliver=deliver)
+
+    def run(self, block):
+        """Run each line. The prose of the manual omits the name of the program."""
+        output = ""
+        for line in block.splitlines():
+            output += self.shell.run(f"orderwright {line.removeprefix('orderwright ')}")
+            self.pipeline.run_until_idle()
+        return output
+
+    def attention(self):
+        return sorted((item["order_id"], item["kind"]) for item in self.shell.json("attention", "list"))
+
+
+@pytest.fixture
+def shop(request, orderwright_settings, tmp_path):  # noqa: F811
+    pipeline = request.getfixturevalue("orderwright_pipeline")
+    with command_runner(tmp_path, pipeline.database_url) as shell:
+        yield Shop(pipeline, shell)
+
+
+def test_a_return_is_refunded_and_appears_in_the_reports(shop):
+    shop.submit("A-1001")
+    before = datetime.now(UTC)
+    assert "settled" in shop.run(*RETURNS.shell_blocks_under("Take goods back"))
+    assert shop.order("A-1001").refunded == 2000
+    assert "restocked" in shop.run(RETURNS.span("orderwright report"))
+
+    first, last = (str(before.date() + timedelta(days)) for days in (-1, 1))
+    reports = DASHBOARD.shell_blocks_under("Reports and past states")
+    export, past = (block.replace("2026-11-01", first).replace("2026-11-30", last) for block in reports)
+    shop.run(export)
+    rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
+    assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
+    order, stock = past.replace("2026-11-23T14:30", f"{before:%Y-%m-%dT%H:%M:%S.%f}").splitlines()
+    assert ("OrderClosed" in shop.run(order), "Refunded" in shop.run(order)) == (True, False)
+    assert {row["sku"]: row["on_hand"] for row in json.loads(shop.run(f"{stock} --json"))} == {
+        "CUP-BLUE": 99,
+        "TEA": 99,
+    }
+    shipments = shop.run(Page("docs/how-to/import-shop-exports.md").span("orderwright report"))
+    assert shop.order("A-1001").parcels[0].tracking in shipments
+
+
+def test_undelivered_parcels_are_reshipped_refunded_or_closed(shop):
+    shop.pipeline.configure_services(lost_share=1)
+    shop.submit("A-1001")
+    shop.pipeline.configure_services(lost_share=0, returned_share=1)
+    shop.submit("A-1002", "A-1004")
+    shop.pipeline.configure_services(returned_share=0)
+    shop.submit("A-1003")
+    assert len(shop.attention()) == 3
+    shop.run(*RETURNS.shell_blocks_under("Lost, damaged and returned parcels"))
+    assert [shop.order(f"A-100{number}-R1").outcome for number in (1, 2)] == ["delivered"] * 2
+    assert [shop.order(f"A-100{number}").refunded for number in (1, 2, 3, 4)] == [0, 0, 500, 0]
+    assert shop.attention() == []
+    shop.run(f"{RETURNS.span('parcels refund A-1001-R1')} --problem damaged")
+    assert shop.order("A-1001").refunded == 3500
+
+
+def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
+    [block] = ORDERS.shell_blocks_under("Sell bundles")
+    assert "TEA-SET" in shop.run(block)
+    assert shop.client.get_stock("TEA-SET").available == 50
+    shop.run(f"{block.splitlines()[0]} {ORDERS.span('--price-weight')}")
+    shop.submit("A-1001", lines=[{"sku": "TEA-SET", "quantity": 1, "amount": 2850}], total=2850)
+    order = shop.order("A-1001")
+    assert [(part.sku, part.amount) for part in order.lines[0].components] == [("CUP-BLUE", 2400), ("TEA", 450)]
+    assert (order.outcome, order.captured) == ("delivered", 2850)
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouses": [{"id": "MAIN"}, {"id": "LEEDS"}]}])
+def test_stock_is_counted_expected_and_transferred(shop):
+    Path("stock.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,97\n", encoding="utf-8")
+    preview, nightly = ORDERS.shell_blocks_under("Count stock")[0].splitlines()
+    shop.run(f"{preview}\n{nightly.replace('10m', '0s')}")
+    block, _ = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    assert "T-1" in shop.run(block.replace("\n\n", "\n").replace("2027", str(datetime.now(UTC).year + 1)))
+    levels = {
+        (row["warehouse"], row["sku"]): (row["on_hand"], row["incoming"]) for row in shop.shell.json("stock", "show")
+    }
+    assert levels == {
+        ("MAIN", "TEA"): (97, 0),
+        ("MAIN", "CUP-GREEN"): (40, 0),
+        ("MAIN", "CUP-BLUE"): (90, 0),
+        ("LEEDS", "CUP-BLUE"): (9, 0),
+    }
+
+
+def test_a_mistyped_receipt_is_corrected(shop):
+    def levels():
+        [row] = shop.shell.json("stock", "show", "--sku", "CUP-GREEN")
+        return row["on_hand"], row["incoming"]
+
+    year = str(datetime.now(UTC).year + 1)
+    announce = f"stock expect MAIN CUP-GREEN 100 --delivery PO-8 --date {year}-03-01"
+    shop.run(f"{announce}\nstock receive MAIN CUP-GREEN 100 --delivery PO-8")
+    _, block = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    shop.run(block.replace("2027", year))
+    shop.run(announce)  # importing the purchase orders again changes nothing
+    assert levels() == (10, 90)
+    shop.run("stock receive MAIN CUP-GREEN 90 --delivery PO-8-rest")
+    assert levels() == (100, 0)
+
+
+def test_a_return_label_is_saved_as_a_file(shop):
+    shop.submit("A-1001")
+    shop.run(*RETURNS.shell_blocks_under("Return labels"))
+    [label] = Path().glob("*.html")
+    assert "image/svg+xml" in label.read_text(encoding="utf-8")
+
+
+def test_a_shop_requests_a_return(shop):
+    shop.submit("A-1001")
+    names = {"commands": commands, "client": shop.client, "form_id": "form-1"}
+    exec(*RETURNS.blocks("python"), names)
+    shop.pipeline.run_until_idle()
+    assert (names["number"], shop.attention()) == (1, [("A-1001", "return")])
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_staff_list_print_and_ship_parcels(shop):
+    shop.submit("WEB-2001", "WEB-2003")
+    _dev, _left_anyway, printing = WAREHOUSE.blocks("sh")
+    listing = shop.run(WAREHOUSE.span("orderwright parcels list"))
+    assert ("WEB-2001" in listing, "WEB-2003" in listing) == (True, True)
+    shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --line"))
+    assert [parcel.status for parcel in shop.order("WEB-2001").parcels] == ["delivered", "picking"]
+    assert "image/svg+xml" in shop.run(printing.replace("| lp", ""))
+    assert Path("labels.html").read_text(encoding="utf-8").count("image/svg+xml") == 2
+    assert "WEB-2003" in Path("slips.html").read_text(encoding="utf-8")
+    printed = []
+    exec(*WAREHOUSE.blocks("python"), {"client": shop.client, "send_to_printer": lambda *file: printed.append(file)})
+    assert [content.count(b"image/svg+xml") for content, _ in printed] == [1]
+
+    for number, start in enumerate(["shipped WEB-2001", "shipped WEB-2001 --tracking", "short"]):
+        shop.submit(f"W-{number}")
+        shop.run(WAREHOUSE.span(f"orderwright parcels {start}").replace("WEB-2001", f"W-{number}"))
+    assert shop.order("W-0").outcome == "delivered"
+    assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA1"
+    shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --correct").replace("WEB-2001", "W-1"))
+    assert shop.order("W-1").parcels[0].tracking == "1Z 999 AA2"
+    [tea] = shop.client.get_stock("TEA").warehouses
+    assert (tea.on_hand, tea.backordered) == (2, 1), "only the units allocated to WEB-2001 and WEB-2003 remain"
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_staff_see_personalization_and_ship_several_parcels(shop):
+    shop.submit("WEB-2005", "WEB-2006")
+    shop.submit("WEB-2007", lines=[{**LINES[0], "text": "For Mum"}, LINES[1]], gift_message="Enjoy", service="express")
+    assert 'EXPRESS; PERSONALIZED CUP-BLUE: "For Mum"; GIFT: "Enjoy"' in shop.run("parcels list")
+    assert "For Mum" in shop.run("orders show WEB-2007")
+    Path("shipped.csv").write_text("order_id,tracking,carrier\nWEB-2007,1Z 999 AA1,UPS\n", encoding="utf-8")
+    for start in ("WEB-2005", "--file"):
+        shop.run(WAREHOUSE.span(f"orderwright parcels shipped {start}"))
+    assert [shop.order(f"WEB-200{number}").captured for number in (5, 6, 7)] == [3500] * 3
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(shop):
+    [report] = WAREHOUSE.shell_blocks_under("Report a parcel that left anyway")
+    for order_id, customer_id in {"WEB-2004": "c-78", "A-1001": "c-79"}.items():  # an erased token cannot be charged
+        shop.submit(order_id, customer_id=customer_id)
+        shop.run(f"orders cancel {order_id}")
+    shop.run("customers erase c-79 --reason request --yes")
+    for order_id in ("WEB-2004", "A-1001"):  # the simulator does not track a refunded label
+        shop.run(f"{report.strip().replace('WEB-2004', order_id)} --tracking T-{order_id}")
+    assert shop.attention() == [("A-1001", "shipped_after_cancel"), ("WEB-2004", "shipped_after_cancel")]
+    shop.run(WAREHOUSE.span("orders collect WEB-2004"))
+    shop.run("orders parcel WEB-2004 1 delivered")
+    shop.run(RETURNS.span("returns create A-1001 --all --unbilled"))
+    shop.run("returns receive A-1001 1 --restock --no-refund")
+    assert [(order.outcome, order.captured) for order in map(shop.order, ("WEB-2004", "A-1001"))] == [
+        ("delivered", 3500),
+        ("cancelled", 0),
+    ]
+    assert (shop.attention(), shop.client.get_stock("TEA").available) == ([], 99)
+
+
+def test_a_pickup_order_is_collected_or_cancelled(shop):
+    for order_id, action, result in [
+        ("WEB-2002", "parcels collected", ("closed", 3500)),
+        ("WEB-2003", "orders cancel", ("cancelled", 0)),
+    ]:
+        shop.submit(order_id, service="pick-up")
+        shop.run(WAREHOUSE.span("orderwright parcels ready").replace("WEB-2002", order_id))
+        assert order_id in shop.run(WAREHOUSE.span("parcels list --ready"))
+        shop.run(WAREHOUSE.span(f"orderwright {action}").replace("WEB-2002", order_id))
+        assert (shop.order(order_id).status, shop.order(order_id).captured) == result
+
+
+@pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
+def test_attention_items_are_settled_and_dismissed(shop, tmp_path):
+    preorder = {"not_before": "2099-01-01", "settled": [{"by": "Gift card", "amount": 2500}]}
+    shop.submit("WEB-2004", **preorder)
+    shop.run("orders cancel WEB-2004")
+    shop.pipeline.configure_services(lost_share=1)
+    shop.submit("WEB-2005", "#1 it's", "-2")
+    dismiss, settle, in_bulk = ORDERS.shell_blocks_under("Work through what needs attention")
+    assert settle.split(" --reason")[0] in " ".join(shop.run("attention list -o table").split())
+    shop.run(dismiss + settle)
+    assert len(shop.attention()) == 2
+    run_script(f"set -o pipefail\n{in_bulk}", tmp_path, DATABASE_URL=shop.pipeline.database_url)
+    shop.pipeline.run_until_idle()
+    assert shop.attention() == []
+
+
+def test_orders_are_found_held_and_cancelled_and_stock_is_changed(shop):
+    shop.submit("WEB-2001", customer_id="c-79", email="grace@shop.example")
+    shop.submit("WEB-2003", not_before="2099-01-01")
+    _attention, by_email, order, stock = map(shop.run, ORDERS.blocks("sh")[0].splitlines())
+    assert ("WEB-2001" in by_email, "WEB-2003" in by_email) == (True, False)
+    assert ("OrderClosed" in order, "CUP-BLUE" in stock) == (True, True)
+    shop.run(*ORDERS.shell_blocks_under("Hold, release or cancel an order"))
+    assert shop.order("WEB-2003").outcome == "cancelled"
+    shop.run(*ORDERS.shell_blocks_under("Receive and adjust stock"))
+    assert shop.client.get_stock("CUP-BLUE").available == 100 - 3 + 100 - 2
+
+
+def test_an_order_is_corrected_and_refunded(shop):
+    shop.pipeline.configure_services(soft_decline_share=1, soft_recovery_share=0)
+    shop.submit("WEB-2003")
+    shop.pipeline.configure_services(soft_decline_share=0)
+    Path("token.txt").write_text("tok_new\n", encoding="utf-8")
+    for start in ("orders change WEB-2003 --ship-to", "orders change WEB-2003 --payment", "orders parcel"):
+        shop.shell.run(f"orderwright {ORDERS.span(start)}")
+        shop.pipeline.run_until_idle(deliver=False)
+    assert (shop.order("WEB-2003").captured, shop.attention()) == (3500, [("WEB-2003", "undelivered")])
+    shop.run(ORDERS.span("orders parcel WEB-2003 1 delivered"))
+    assert (shop.order("WEB-2003").outcome, shop.attention()) == ("delivered", [])
+
+    shop.submit("WEB-2001")
+    [refund] = ORDERS.shell_blocks_under("Refund a payment")
+    shop.run(refund * 2)
+    assert shop.order("WEB-2001").refunded == 500
+
+
+def test_csv_files_change_stock_and_cancel_orders(shop):
+    shop.submit("A-1", not_before="2099-01-01")
+    Path("in.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,10\n", encoding="utf-8")
+    Path("count.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-3,broken\n", encoding="utf-8")
+    Path("list.csv").write_text("order_id\nA-1\n", encoding="utf-8")
+    [bulk_changes] = ORDERS.shell_blocks_under("Bulk changes from CSV")
+    shop.run(bulk_changes * 2)
+    assert (shop.client.get_stock("TEA").available, shop.order("A-1").outcome) == (107, "cancelled")
+
+
+@pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
+def test_an_order_on_the_pick_list_is_edited(shop):
+    for sku in ("CUP-RED", "SAUCER"):
+        shop.pipeline.receive_stock(sku, 10)
+    shop.submit("WEB-2003")
+    shop.run(*ORDERS.shell_blocks_under("Edit an order"))
+    shop.run("parcels shipped WEB-2003")
+    order = shop.order("WEB-2003")
+    assert {line.sku: line.shipped for line in order.lines} == {"CUP-BLUE": 0, "TEA": 0, "CUP-RED": 3, "SAUCER": 2}
+    assert (order.total, order.captured, len(order.parcels)) == (4200, 4200, 1)
+    assert {kind for _, kind in shop.attention()} == {"parcel_check"}
+
+    shop.submit("WEB-2004")
+    shop.run(f"orders edit WEB-2004 {ORDERS.span('--swap 1x2')} --paid-by Cash")
+    order = shop.order("WEB-2004")
+    assert (order.lines[2].sku, order.lines[2].quantity, order.total) == ("CUP-RED", 2, 4000)

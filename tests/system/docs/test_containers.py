@@ -1,0 +1,49 @@
+"""Check the commands, settings, paths and SQL in `docs/operations/containers.md`."""
+
+import re
+import shlex
+
+import psycopg
+
+from orderwright.infrastructure.postgres import migrate
+from tests.kit.paths import ROOT
+from tests.system.deploy.manifests import is_command, is_setting
+
+PAGE = (ROOT / "docs" / "operations" / "containers.md").read_text(encoding="utf-8")
+BACKUP = (ROOT / "docs" / "operations" / "backup.md").read_text(encoding="utf-8")
+COMPOSE = (ROOT / "docker-compose.yml").read_text(encoding="utf-8")
+
+
+def documented_commands() -> list[list[str]]:
+    """Return the arguments of each `docker compose run ... cli` example."""
+    lines = re.findall(r"^\$ docker compose run .*? cli (.*)$", PAGE, re.MULTILINE)
+    lines += re.findall(r"^\$ docker compose run --rm cli (.*)$", BACKUP, re.MULTILINE)
+    return [shlex.split(line.split(" < ")[0]) for line in lines]
+
+
+def test_documented_commands_and_settings_exist() -> None:
+    assert len(documented_commands()) >= 3
+    assert all(is_command(words) for words in documented_commands())
+    settings = set(re.findall(r"ORDERWRIGHT_[A-Z_]+", PAGE)) - {"ORDERWRIGHT_IMAGE", "ORDERWRIGHT_TEST_SERVERS"}
+    assert all(is_setting(name) for name in settings), settings
+
+
+def test_compose_variables_are_documented() -> None:
+    variables = set(re.findall(r"\$\{([A-Z_]+)[:-]", COMPOSE)) - {"LOG_LEVEL", "PIP_NO_INDEX"}
+    assert {name for name in variables if f"`{name}`" not in PAGE} == set()
+
+
+def test_documented_paths_exist() -> None:
+    paths = re.findall(r"`((?:deploy|tools|tests|requirements)/[\w./-]+)`", PAGE)
+    assert paths
+    assert all((ROOT / name).exists() for name in paths)
+
+
+def test_scaler_role_can_query_the_load(empty_database: str) -> None:
+    (statements,) = re.findall(r"```sql\n(.*?)```", PAGE, re.DOTALL)
+    migrate.up(empty_database)
+    with psycopg.connect(empty_database) as connection:
+        connection.execute(statements)
+        connection.execute("SET ROLE scaler")
+        assert connection.execute("SELECT orderwright_load()").fetchone() == (0,)
+        connection.rollback()

@@ -1,0 +1,56 @@
+"""Run the custom integration guide against the example services."""
+
+import json
+import os
+import re
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+
+from orderwright.application.settings.startup_settings import load
+from tests.kit.docs.page import Page, run_script
+from tests.kit.paths import ROOT
+from tests.kit.servers.ports import reserve_port
+
+PAGE = Page("docs/how-to/custom-integrations.md")
+
+
+@pytest.mark.e2e
+def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_path: Path) -> None:
+    if not (shutil.which("openssl") and shutil.which("curl")):
+        pytest.skip("openssl or curl is not installed")
+    for name in ("warehouse_service.py", "gift_cards.py"):
+        shutil.copy(ROOT / "examples" / name, tmp_path)
+    over_http, manual_scan, in_python = PAGE.blocks("sh")
+    wait = "until curl -s http://127.0.0.1:8100; do read -t 0.2 <> <(:) || true; done\n"
+    start, check = over_http.split("orderwright services check", 1)
+    list_picks, scan = manual_scan.splitlines()
+    chosen = "reference=$(python -c \"import json; print(min(json.load(open('before.json'))['to_pick']))\")"
+    scanned = (
+        f"{list_picks} >before.json\n{chosen}\n{scan.replace('REFERENCE', '$reference')}\n{list_picks} >after.json\n"
+    )
+    script = f"{start}{wait}orderwright services check{check}{scanned}{in_python}"
+    script = script.replace("8100", str(reserve_port()))
+    result = run_script(
+        script.replace("PYTHONPATH=.", f"PYTHONPATH=.:{ROOT / 'src'}"),
+        tmp_path,
+        PATH=os.pathsep.join([str(tmp_path / "bin"), str(Path(sys.executable).parent), os.environ["PATH"]]),
+    )
+    assert "/warehouse/picks" in json.loads((tmp_path / "warehouse.json").read_text(encoding="utf-8"))["paths"]
+    assert "fail" not in result.stdout
+    assert result.stdout.count("Requests with an invalid token are rejected") == 2
+    before, after = (
+        json.loads((tmp_path / f"{name}.json").read_text("utf-8"))["to_pick"] for name in ("before", "after")
+    )
+    assert len(before.keys() - after.keys()) == 1
+    assert "ok    A declined payment is a regular response" in result.stdout
+
+
+def test_documented_defaults_match_the_settings() -> None:
+    defaults, _ = load(environment={})
+    assert defaults.gateway_key_window_s == 86_400
+    assert defaults.call_deadline_s == 5
+    assert re.search(r"for a day \(`gateway_key_window_s`\)", " ".join(PAGE.text.split()))
+    assert "5 seconds (`call_deadline_s`)" in PAGE.text

@@ -1,0 +1,55 @@
+"""Run the commands of the how-to guides in sequence against one installation."""
+
+import re
+import socket
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.docs.command_runner import command_runner
+from tests.kit.docs.page import Page
+from tests.kit.waiting import await_that
+
+RUNNING = Page("docs/operations/one-server.md")
+LIFECYCLE = Page("docs/design/order-lifecycle.md")
+ORDERS = Page("docs/how-to/manage-orders.md")
+RUNBOOK = Page("docs/operations/runbook.md")
+PAGES = [
+    Page(f"docs/{name}.md")
+    for name in (
+        "how-to/submit-orders",
+        "reference/order-schema",
+    )
+]
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+@pytest.mark.e2e
+def test_documented_commands_succeed_and_produce_the_documented_events(
+    tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
+) -> None:
+    start, stop, migrate = RUNNING.shell_blocks_under("Run the pipeline")
+    with command_runner(tmp_path, make_postgres().start().dsn) as runner:
+        runner.run(migrate)
+        runner.run(start.replace("8077", str(free_port())))
+        await_that(lambda: runner.call("doctor")[0] == 0, within_s=60)
+        with runner.assert_state_restored():
+            for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):
+                runner.run(*RUNBOOK.shell_blocks_under(title))
+            output = runner.run_pages(*PAGES)
+            find_orders, receive_stock, *_ = ORDERS.blocks("sh")
+            output += runner.run(find_orders + receive_stock)
+        await_that(lambda: "OrderClosed" in runner.run("orderwright orders timeline WEB-2001"), within_s=60)
+        recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
+        runner.run(stop)
+    assert "WEB-2001" in output
+    documented = set(re.findall(r"`([A-Z]\w+)`", LIFECYCLE.text))
+    assert documented - recorded == {"StockAllocated", "StockShipped"}, "only stock events are absent from the timeline"
+    assert recorded <= documented

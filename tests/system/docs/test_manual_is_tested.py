@@ -1,0 +1,194 @@
+"""Check that every example in the manual is assigned to a test, and that the CLI accepts every documented command."""
+
+import re
+import shlex
+
+import pytest
+import typer.main
+
+from orderwright.entrypoints.cli.registry import app
+from tests.kit.docs.page import FENCE, Page
+from tests.kit.paths import ROOT
+
+GENERATED = {"docs/reference/cli.md", "docs/reference/python-api.md"}
+PAGES = {
+    name: Page(name)
+    for pattern in ("README.md", "docs/**/*.md", "examples/*/README.md")
+    for path in sorted(ROOT.glob(pattern))
+    if (name := str(path.relative_to(ROOT))) not in GENERATED
+}
+EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
+
+# For each page: its number of executable blocks, and the files in `tests` that run them.
+# When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
+TESTED = {
+    "README.md": (6, "system/docs/test_readme.py", "system/docs/test_custom_steps.py"),
+    "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
+    "docs/how-to/connect-a-shop.md": (1, "integration/application/shops/test_processes.py"),
+    "docs/how-to/custom-steps.md": (3, "system/docs/test_custom_steps.py"),
+    "docs/how-to/custom-integrations.md": (3, "system/docs/test_custom_integrations.py"),
+    "docs/how-to/dashboard.md": (6, "system/docs/test_development_server.py", "system/docs/test_back_office.py"),
+    "docs/how-to/email.md": (1, "system/docs/test_providers.py", "unit/infrastructure/gateways/mail/test_rendering.py"),
+    "docs/how-to/event-feed.md": (10, "system/docs/test_event_feed.py", "system/installed/test_projection_tutorial.py"),
+    "docs/how-to/external-services.md": (3, "system/docs/test_incoming_webhooks.py"),
+    "docs/how-to/http-api.md": (2, "system/docs/test_development_server.py", "system/docs/test_type_checks.py"),
+    "docs/how-to/import-shop-exports.md": (
+        2,
+        "system/docs/test_shop_examples.py",
+        "integration/entrypoints/cli/test_submit_exports.py",
+    ),
+    "docs/how-to/manage-orders.md": (13, "system/docs/test_how_to_guides.py", "system/docs/test_back_office.py"),
+    "docs/how-to/outgoing-webhooks.md": (3, "system/docs/test_development_server.py"),
+    "docs/how-to/python-client.md": (8, "system/docs/test_python_client.py", "system/docs/test_application_testing.py"),
+    "docs/how-to/returns.md": (4, "system/docs/test_back_office.py"),
+    "docs/how-to/shipping-labels.md": (1, "system/docs/test_providers.py"),
+    "docs/how-to/stripe.md": (1, "system/docs/test_providers.py"),
+    "docs/how-to/submit-orders.md": (
+        3,
+        "system/docs/test_how_to_guides.py",
+        "integration/workers/intake/test_outbox.py",
+        "system/docs/test_postgres.py",
+    ),
+    "docs/how-to/warehouse.md": (
+        4,
+        "system/e2e/test_warehouse_services.py",
+        "system/docs/test_back_office.py",
+        "system/docs/test_development_server.py",
+    ),
+    "docs/operations/backup.md": (
+        23,
+        "system/postgres/test_backup.py",
+        "system/postgres/test_backup_guide.py",
+        "system/upgrade/test_older_dumps.py",
+        "system/deploy/test_one_server.py",
+    ),
+    "docs/operations/cluster.md": (
+        8,
+        "system/deploy/test_patroni.py",
+        "faults/drill/postgres.py",
+        "system/docs/test_etcd.py",
+    ),
+    "docs/operations/containers.md": (6, "system/docs/test_containers.py"),
+    "docs/operations/one-server.md": (
+        12,
+        "system/deploy/test_one_server.py",
+        "system/docs/test_one_server_operations.py",
+        "system/docs/test_how_to_guides.py",
+    ),
+    "docs/operations/personal-data.md": (9, "integration/application/privacy/test_manual.py"),
+    "docs/operations/postgres.md": (4, "system/docs/test_postgres.py"),
+    "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
+    "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
+    "docs/operations/scaling.md": (5, "system/docs/test_projections.py", "system/docs/test_settings.py"),
+    "docs/operations/upgrade.md": (
+        1,
+        "system/deploy/test_one_server.py",
+        "system/docs/test_one_server_operations.py",
+        "system/docs/test_providers.py",
+    ),
+    "docs/reference/order-schema.md": (1, "system/docs/test_how_to_guides.py"),
+    "docs/reference/settings.md": (2, "system/docs/test_settings.py"),
+    "docs/reference/tables.md": (1, "system/docs/test_projections.py"),
+    "docs/reliability.md": (1,),
+    "docs/tutorial.md": (5, "system/docs/test_readme.py"),
+    "examples/oscar_shop/README.md": (1, "system/docs/test_shop_examples.py"),
+}
+# For each page: a part of each block or line that no test takes from the page, and the reason.
+NOT_RUN = {
+    "README.md": {
+        "make demo": "CI runs these make targets",
+        "python3 -m venv": "needs a package index; tests/system/installed installs the wheel",
+    },
+    "docs/how-to/http-api.md": {"proxy_pass": "needs nginx, which the tests do not install"},
+    "docs/how-to/external-services.md": {"shop.example.com {": "Caddy needs a public host name for its certificate"},
+    "docs/how-to/warehouse.md": {"| lp": "needs a printer"},
+    "docs/operations/backup.md": {
+        "sudo rsync": "needs a second host",
+        "docker compose": "needs a container engine",
+        "kubectl": "needs a Kubernetes cluster",
+    },
+    "docs/operations/cluster.md": {
+        "pip install 'patroni": "needs a package index, like the apt and venv commands before it",
+    },
+    "docs/operations/containers.md": {
+        "docker compose": "needs a container engine; see tools/containers/run.py",
+        "kubectl": "needs a Kubernetes cluster",
+    },
+    "docs/operations/runbook.md": {
+        "systemctl --failed": "needs a running systemd",
+        "journalctl --unit 'orderwright@*'": "needs a running systemd",
+    },
+    "docs/reliability.md": {"make chaos": "is itself a test harness"},
+}
+
+CLI = typer.main.get_command(app)
+INVOCATION = re.compile(r"(?m)(?:^\s*|\$\(|sudo -u \w+ |[A-Z_]+=\S+ |xargs .*)orderwright (.*?)(?= [|&<>;]|\)|$)")
+PLACEHOLDER = re.compile(r"\b(?:ID|N|FILE|REASON|SERVICE|POSITION|VERSION|DAYS|NUMBER|TYPE|URL)\b|\.\.\.|\$")
+
+
+def test_every_executable_block_is_assigned_to_a_test():
+    counts = {name: sum(kind in EXECUTABLE for kind, _ in FENCE.findall(page.text)) for name, page in PAGES.items()}
+    listed = {name: count for name, (count, *files) in TESTED.items() if files or name in NOT_RUN}
+    assert {name: count for name, count in counts.items() if count} == listed, "test the block and update TESTED"
+
+
+def test_the_listed_tests_and_exceptions_exist():
+    assert [file for _, *files in TESTED.values() for file in files if not (ROOT / "tests" / file).exists()] == []
+    assert [text for name, reasons in NOT_RUN.items() for text in reasons if text not in PAGES[name].text] == []
+
+
+def test_commands_are_in_fenced_blocks():
+    """The other checks do not see indented blocks."""
+    indented = re.compile(r"\n\n {4,}(orderwright|sudo) ")
+    assert [name for name, page in PAGES.items() if indented.search(FENCE.sub("", page.text))] == []
+
+
+def test_the_cli_accepts_every_documented_command():
+    assert {name: errors for name, page in PAGES.items() if (errors := usage_errors(page))} == {}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Run `orderwright order list`.",
+        "Run `orders list --no-such-option`.",
+        "```sh\nsudo -u orderwright orderwright orders show\n```",
+        "```console\n$ orderwright orders cancel A-1 --reason unknown | cat\n```",
+    ],
+)
+def test_a_wrong_command_is_detected(text):
+    page = Page("README.md")
+    page.text = text
+    assert len(usage_errors(page)) == 1
+
+
+def usage_errors(page):
+    """Parse the page's commands without running them. Prose may omit the program's name and required arguments."""
+    scripts = "\n".join([*page.blocks("sh"), *page.blocks(""), *page.console_commands()]).replace("\\\n", " ")
+    lines = [(line, not line.endswith(" --")) for line in INVOCATION.findall(scripts)]  # xargs appends arguments
+    for span in page.spans():
+        first, second, *_ = [*span.split(), "", ""]
+        command = CLI.commands.get(first)
+        is_abbreviated = command and (second.startswith("--") or second in getattr(command, "commands", ()))
+        lines += [(line, False) for line in INVOCATION.findall(f"orderwright {span}" if is_abbreviated else span)]
+    return [f"{line}: {error}" for line, complete in lines if (error := usage_error(line, complete=complete))]
+
+
+def usage_error(line, *, complete):
+    command, words = CLI, shlex.split(line, comments=True)
+    while words and words[0] in getattr(command, "commands", ()):
+        command = command.commands[words.pop(0)]
+    if {"--help", "--version"} & set(words):
+        return ""
+    if hasattr(command, "commands"):
+        return "unknown command" if words or complete else ""
+    try:
+        command.make_context("orderwright", words)
+    except Exception as error:  # noqa: BLE001 - the exception classes depend on the version of Typer
+        match type(error).__name__:
+            case "MissingParameter" | "BadOptionUsage" if not complete:
+                return ""
+            case "BadParameter" if "does not exist" in str(error) or PLACEHOLDER.search(line):
+                return ""
+        return str(error)
+    return ""

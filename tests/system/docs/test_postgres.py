@@ -1,0 +1,111 @@
+"""Run the procedures of `docs/operations/postgres.md` other than backup and failover, and the outbox setup."""
+
+import os
+from contextlib import ExitStack
+
+import psycopg
+import pytest
+from psycopg.conninfo import make_conninfo
+
+from orderwright.infrastructure.embedded import EmbeddedPostgres
+from orderwright.infrastructure.embedded.binaries import find_binaries, inspect, system_directories
+from tests.kit.docs.page import Page, run, run_script
+from tests.kit.program import Program, order_file, order_line
+from tests.kit.waiting import await_that
+
+pytestmark = pytest.mark.e2e
+
+PAGE = Page("docs/operations/postgres.md")
+OUTBOX = Page("docs/how-to/submit-orders.md")
+
+
+def execute(dsn, statement, *parameters):
+    with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.RawCursor) as connection:
+        cursor = connection.execute(statement, parameters or None)
+        return cursor.fetchall() if cursor.description else None
+
+
+def await_closed(dsn, count):
+    await_that(
+        lambda: execute(dsn, "SELECT count(*) FROM events WHERE type = 'OrderClosed'") == [(count,)],
+        within_s=60,
+        interval_s=0.1,
+    )
+
+
+def test_the_documented_roles_process_an_order_from_the_outbox_in_a_separate_schema(tmp_path, simulator):
+    """Use a dedicated server, because roles belong to the whole server."""
+    with EmbeddedPostgres(tmp_path / "postgres") as server, ExitStack() as processes:
+        schema = PAGE.span("CREATE SCHEMA")
+        option = PAGE.span("options=-csearch_path").removeprefix("options=").replace("%3D", "=")
+        owner = make_conninfo(server.dsn, options=option)
+        program = Program(tmp_path, {"DATABASE_URL": owner, "ORDERWRIGHT_GATEWAY_URL": simulator.url})
+
+        def login(role, dsn=owner):
+            execute(owner, f"ALTER ROLE {role} PASSWORD 'test'")
+            return make_conninfo(dsn, user=role, password="test")
+
+        execute(owner, schema)
+        run(program, "migrate up")
+        execute(owner, *[block for block in PAGE.blocks("sql") if "ow_writer" in block])
+        run(program, *PAGE.shell_blocks_under("Roles and privileges"))
+        execute(owner, PAGE.span("ALTER ROLE").replace("orderwright", "ow_writer"))
+
+        execute(owner, "CREATE DATABASE shop")
+        shop = server.dsn_for("shop")
+        execute(shop, run(program, OUTBOX.span("orderwright migrate sql")).out)
+        execute(shop, f"CREATE ROLE intake LOGIN; {OUTBOX.span('GRANT SELECT')} intake")
+        execute(shop, "CREATE ROLE checkout LOGIN; GRANT INSERT ON orderwright_outbox TO checkout")
+        execute(login("checkout", shop), OUTBOX.span("INSERT INTO"), "A-1", order_line(1).decode())
+
+        writer = {"DATABASE_URL": login("ow_writer"), "ORDERWRIGHT_OUTBOX_URL": login("intake", shop)}
+        login("ow_broker")
+        query = f"host={server.socket_directory}&port={server.port}&options=-csearch_path%3Dorderwright"
+        writer["ORDERWRIGHT_BROKER_URL"] = f"pgmq://ow_broker:test@/orderwright?{query}"
+        run(program, "stock receive MAIN TEA 1 --delivery D-1", **writer)
+        for role in ("intake", "worker", "relay"):
+            processes.enter_context(program.running(role, **writer))
+        processes.enter_context(program.running("projector", DATABASE_URL=login("ow_projector")))
+        await_closed(owner, 1)
+        run(program, "projections wait order_summary")
+        assert "A-1" in run(program, "orders list --stage closed", DATABASE_URL=login("ow_reader")).out
+        execute(owner, "TRUNCATE stock_snapshots")
+        findings = program.call(*PAGE.span("orderwright doctor --verify-all").split()[1:], "--json", **writer).json()
+        assert [finding for finding in findings if finding["state"] == "fail"] == []
+        assert execute(owner, f"SELECT {PAGE.span('pg_total_relation_size')} > 0") == [(True,)]
+        assert execute(owner, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == []
+
+
+@pytest.mark.night
+def test_logical_replication_moves_open_orders_to_a_newer_server(tmp_path, simulator):
+    """Start on the system's PostgreSQL, if there is one. It is usually older than the embedded one."""
+    newer = find_binaries()
+    older = next((found for found in map(inspect, system_directories()) if found and found.major <= newer.major), newer)
+    logical = {"wal_level": "logical", "max_wal_senders": "10"}
+    copy, switch = PAGE.shell_blocks_under("Move the database with logical replication")
+    with EmbeddedPostgres(tmp_path / "new", settings={"wal_retrieve_retry_interval": "10ms"}) as new:
+        with EmbeddedPostgres(tmp_path / "old", binaries=older, settings=logical) as old:
+            path = os.pathsep.join([str(newer.directory), os.environ["PATH"]])
+            variables = {"OLD": old.dsn, "NEW": new.dsn, "PATH": path}
+            program = Program(tmp_path, {"DATABASE_URL": old.dsn, "ORDERWRIGHT_GATEWAY_URL": simulator.url})
+            for command in ("migrate up", "stock receive MAIN TEA 2 --delivery D-1"):
+                run(program, command)
+            with program.running("worker"), program.running("relay"), program.running("projector"):
+                run(program, f"submit {order_file(tmp_path / 'orders.jsonl', 1)}")
+                await_closed(old.dsn, 1)
+                run_script(f"set -o pipefail\n{copy}", tmp_path, **variables)
+                run(program, f"submit {order_file(tmp_path / 'orders.jsonl', 4)}")
+                await_closed(old.dsn, 2)
+            run_script(f"set -o pipefail\n{switch}", tmp_path, **variables)
+            events = "SELECT * FROM events ORDER BY position"
+            assert execute(new.dsn, events) == execute(old.dsn, events)
+
+        program.environment["DATABASE_URL"] = new.dsn
+        with program.running("worker"), program.running("relay"), program.running("projector"):
+            run(program, "stock receive MAIN TEA 3 --delivery D-2")
+            run(program, f"submit {order_file(tmp_path / 'orders.jsonl', 5)}")
+            await_closed(new.dsn, 5)
+            run(program, "projections wait order_summary")
+            run(program, PAGE.span("orderwright doctor"))
+            run(program, "replay --verify")
+    assert simulator.rows("SELECT amount FROM captures") == [(500,)] * 5

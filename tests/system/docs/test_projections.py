@@ -1,0 +1,53 @@
+"""Run the projection examples of `docs/operations/scaling.md` against a populated database."""
+
+import re
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from orderwright.application.projections.query_interface import ProjectionStatus
+from orderwright.domain.id_encoding import encode_id
+from orderwright.infrastructure.postgres.projections import READ_MODELS, status, verify
+from tests.kit.docs.command_runner import command_runner
+from tests.kit.docs.page import Page
+from tests.kit.event_histories import generate_history, store_events
+from tests.kit.postgres.projections import execute
+
+PAGE = Page("docs/operations/scaling.md")
+
+
+@pytest.mark.e2e
+def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: str) -> None:
+    store_events(database, generate_history(91, 100).appended)
+    with command_runner(tmp_path, database) as shell:
+        shell.run("orderwright replay")
+        with shell.assert_state_restored():
+            shell.run("".join(PAGE.shell_blocks_under("Operating projections and relays")))
+    assert verify(database) == []
+    (query,) = PAGE.blocks("sql")
+    assert execute(database, query) == [(status(database)[0].position,)]
+
+
+def test_every_projection_state_is_documented() -> None:
+    section = Page("docs/reference/cli.md").text.partition("### orderwright projections status")[2].partition("|")[0]
+    documented = set(re.findall(r"(?:is|and)\s`(\w+)`", section))
+    assert documented == set(ProjectionStatus.__annotations__["state"].__args__)
+
+
+def test_every_built_in_table_and_column_is_documented() -> None:
+    text = Page("docs/reference/tables.md").text
+    for table in (table for model in READ_MODELS.values() for table in model.tables):
+        (section,) = re.findall(rf"(?m)^## {table.name}\n[^#]+|^\| `{table.name}`.*", text)
+        assert set(table.columns) <= set(re.findall(r"`(\w+)`", section))
+
+
+def test_the_documented_sql_function_decodes_ids(database: str) -> None:
+    with psycopg.connect(database) as connection:
+        connection.execute(*Page("docs/reference/tables.md").blocks("sql"))
+        for text in ("CUP-RED", "#1001", "Größe 5/%41+"):
+            assert connection.execute("SELECT url_decode(%s)", [encode_id(text)]).fetchone() == (text,)
+
+
+def test_the_tutorial_shows_the_example() -> None:
+    assert Page("examples/daily_revenue.py").text in Page("docs/how-to/event-feed.md").blocks("python")

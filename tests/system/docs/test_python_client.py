@@ -1,0 +1,22 @@
+"""Run the examples of the Python client guide."""
+
+from tests.kit.docs.page import Page
+
+
+def test_examples_run_as_one_program(database, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("DATABASE_URL", database)
+    names = {}
+    guide = Page("docs/how-to/python-client.md")
+    guide.text = guide.text.split("\n## Test your application\n")[0]  # test_application_testing.py runs the rest
+    exec("\n".join(guide.blocks("python")), names)
+    with names["client"] as client:
+        assert client.get_order("SHOP-1").status == "held"
+    assert capsys.readouterr().out.splitlines() == [
+        "placed []",
+        "0",
+        "London",
+        "applied",
+        "SHOP-1 OTHER",
+        "held HoldPlaced",
+    ]

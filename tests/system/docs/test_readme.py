@@ -1,0 +1,59 @@
+"""Run the README's quick start and the tutorial in an empty directory."""
+
+import re
+import shlex
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.kit.docs.page import Page, run_script
+from tests.kit.paths import ROOT
+
+README = Page("README.md")
+TUTORIAL = Page("docs/tutorial.md")
+SHELL_FUNCTIONS = f"""
+python() {{ {shlex.quote(sys.executable)} "$@"; }}
+await_event() {{
+    for attempt in $(seq 60); do
+        orderwright orders show "$1" --json | grep -qw "$2" && return
+    done
+    return 1
+}}
+"""
+
+
+@pytest.mark.e2e
+def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
+    example = README.blocks("python")[0]
+    (tmp_path / "first_order.py").write_text(example, encoding="utf-8")
+    TUTORIAL.write_files(tmp_path)
+    _install, start, first_order = README.shell_blocks_under("Quick start")
+    tutorial_start, submit, cancel, receive, refund = TUTORIAL.blocks("sh")
+    assert tutorial_start == start
+    script = [
+        SHELL_FUNCTIONS,
+        f"{start.strip()} &",
+        first_order,
+        "await_event WEB-1001 OrderClosed",
+        submit,
+        "await_event WEB-1002 FulfillmentPlanned",
+        cancel,
+        "await_event WEB-1002 LinesCancelled",
+        receive,
+        "await_event WEB-1002 OrderClosed",
+        refund,
+    ]
+    result = run_script("\n".join(script), tmp_path, within_s=240)
+    assert "EUR 24.90" in result.stdout
+    assert "EUR 4.90" in result.stdout
+    assert "closed: delivered, except for the cancelled units" in result.stdout
+    assert (tmp_path / ".orderwright").is_dir()
+
+
+def test_every_make_target_that_the_readme_names_exists() -> None:
+    makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
+    targets = set(re.findall(r"\bmake (\w+)", "".join(README.blocks("sh"))))
+    assert targets
+    for target in targets:
+        assert re.search(rf"^{target}:", makefile, re.MULTILINE), target

@@ -1,0 +1,41 @@
+"""Controlling the circuit breakers of running workers from the CLI."""
+
+from contextlib import ExitStack
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from tests.kit.program import Program, order_file
+from tests.kit.servers.simulator import Simulator
+from tests.kit.waiting import await_that
+
+pytestmark = pytest.mark.e2e
+
+
+def test_forced_open_breaker_blocks_calls_until_set_to_auto(
+    program: Program, simulator: Simulator, database: str, tmp_path: Path
+) -> None:
+    def waiting() -> int:
+        with psycopg.connect(database) as connection:
+            rows = connection.execute("SELECT count(*) FROM step_runs WHERE step = 'authorize' AND state = 'ready'")
+            return int(rows.fetchall()[0][0])
+
+    program.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
+    forced = program.call("breakers", "open", "payment", "--reason", "fraud alarm", "--for", "2h")
+    assert (forced.code, forced.err) == (0, "payment: forced open for 2h\n")
+    with ExitStack() as stack:
+        for role in (("worker", "--gateway-url", simulator.url), ("relay",)):
+            stack.enter_context(program.running(*role))
+        order_file(tmp_path / "o.jsonl", 2)
+        program.call("submit", "o.jsonl")
+        await_that(lambda: waiting() == 2)
+        assert simulator.rows("SELECT count(*) FROM calls WHERE operation = 'authorize'") == [(0,)]
+        assert "back in automatic mode" in program.call("breakers", "auto", "payment", "--reason", "false alarm").err
+        await_that(lambda: simulator.rows("SELECT count(*) FROM captures") == [(2,)])
+    history = program.call("breakers", "history", "payment", "--json").json()
+    assert [(transition["after"], transition["why"]) for transition in history[-2:]] == [
+        ("open", "false alarm"),
+        ("open", "fraud alarm"),
+    ]
+    assert all(transition["who"].startswith("cli:") for transition in history[-2:])

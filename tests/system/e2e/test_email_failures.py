@@ -1,0 +1,59 @@
+"""A worker process against an SMTP server that is slow, over quota, or does not confirm emails."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from tests.kit.program import Program, order_line
+from tests.kit.servers.scripted_server import Peer, scripted_server
+from tests.kit.servers.smtp import DROP, smtp_server
+from tests.kit.waiting import await_that
+
+pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+
+
+@contextmanager
+def sending_confirmations(directory, database, mail, orders=1):
+    """Submit orders and run a worker. The other services are down, so each order sends only its confirmation."""
+    with scripted_server(Peer.reset) as gateway:
+        settings = {
+            "DATABASE_URL": database,
+            "GATEWAY_URL": gateway.url,
+            "MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
+            "MAIL_FROM": "orders@shop.example",
+            "OPTIONAL_EMAILS": "placed",
+            "RETRIES": "mail:attempts=3,backoff_s=0.01",
+            "SWEEP_S": "0.1",
+            "CALL_DEADLINE_S": "0.1",
+        }
+        program = Program(directory, {f"ORDERWRIGHT_{name}": value for name, value in settings.items()})
+        (directory / "o.jsonl").write_bytes(b"\n".join(order_line(n, email="ada@example.com") for n in range(orders)))
+        submitted = program.call("submit", "o.jsonl")
+        assert submitted.code == 0, submitted
+        with program.running("worker"):
+            yield program
+
+
+@pytest.mark.parametrize(
+    ("reply", "attempts", "shown"),
+    [
+        ("550 5.4.5 Daily sending limit exceeded", 3, "Daily sending limit"),
+        (DROP, 2, "may have been accepted"),
+        ("550 5.1.1 No such user", 1, "email not sent (smtp_550)"),
+    ],
+)
+def test_failed_email_is_shown_in_the_timeline(reply, attempts, shown, tmp_path, database):
+    with smtp_server({"DATA": reply}) as mail, sending_confirmations(tmp_path, database, mail) as program:
+        await_that(lambda: len(mail.ehlo_hostnames) >= attempts)
+        await_that(lambda: attempts == 1 or "notify" in program.call("dlq", "list", "--json").out)
+        await_that(lambda: shown in program.call("orders", "show", "A-0").out)
+        assert len(mail.ehlo_hostnames) == attempts
+
+
+def test_slow_server_gets_one_copy_of_each_email_over_two_connections(tmp_path, database):
+    with smtp_server() as mail:
+        mail.delay_s = 0.3
+        with sending_confirmations(tmp_path, database, mail, orders=6):
+            await_that(lambda: len({message["Message-ID"] for message in mail.messages}) == 6)
+        assert len(mail.messages) == 6
+        assert len(mail.ehlo_hostnames) <= 2

@@ -1,0 +1,106 @@
+"""Tests for the built wheel: its contents, coexistence with user packages, and clean removal."""
+
+import zipfile
+from pathlib import Path
+
+import pytest
+from hatchling.builders.sdist import SdistBuilder
+from hatchling.builders.wheel import WheelBuilder
+
+from tests.kit.paths import ROOT
+from tests.system.installed import sample_projects
+from tests.system.installed.environment import Environment, write
+
+LEGACY_IMPORTS = """
+import orderwright
+from domain.errors import StoreUnavailable
+from infrastructure.intake import Refusal
+from workers.intake import Accepted, AlreadyKnown, Refused
+from workers.producer import OrderProducer
+for former in (StoreUnavailable, Refusal, Accepted, AlreadyKnown, Refused, OrderProducer):
+    assert former is getattr(orderwright, former.__name__), former
+"""
+
+pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("installed")]
+
+
+def names(wheel: Path) -> set[str]:
+    with zipfile.ZipFile(wheel) as archive:
+        return {name for name in archive.namelist() if ".dist-info/" not in name}
+
+
+def test_wheel_contains_one_package_and_all_data_files(wheel: Path) -> None:
+    files = names(wheel)
+    assert {name.split("/")[0] for name in files} == {"orderwright", "zz_orderwright_former_names.pth"}
+    data = {
+        f"orderwright/{path.relative_to(ROOT)}"
+        for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations")
+        for path in (ROOT / folder).rglob("*")
+        if path.suffix in {".sql", ".json", ".jsonl"}
+    }
+    assert len(data) > 20
+    assert data <= files
+
+
+def test_sdist_builds_a_wheel_with_the_same_files(wheel: Path, tmp_path: Path) -> None:
+    """Installers fall back to the sdist, in which symlinks are replaced by directories."""
+    import tarfile
+
+    (archive,) = SdistBuilder(str(ROOT)).build(directory=str(tmp_path))
+    with tarfile.open(archive) as packed:
+        packed.extractall(tmp_path)
+    (unpacked,) = (path for path in tmp_path.iterdir() if path.is_dir())
+    (rebuilt,) = WheelBuilder(str(unpacked)).build(directory=str(tmp_path))
+    assert names(Path(rebuilt)) == names(wheel)
+
+
+def test_user_packages_with_the_same_names_do_not_conflict(installed: Environment, tmp_path: Path) -> None:
+    shop = write(tmp_path, sample_projects.REGULAR_PACKAGES)
+    assert installed.run("python", "shop.py", at=shop) == "domain.order OrderProducer its own its own its own\n"
+    assert "Usage: orderwright" in installed.run("orderwright", "--help", at=shop)
+    assert "Usage: orderwright" in installed.run("python", "-m", "orderwright", "--help", at=shop)
+
+
+def test_user_namespace_packages_take_precedence(installed: Environment, tmp_path: Path) -> None:
+    assert (
+        installed.run("python", "app.py", at=write(tmp_path, sample_projects.NAMESPACE_PACKAGES)) == "19.90 the shop\n"
+    )
+
+
+def test_legacy_imports_resolve_to_the_same_objects(installed: Environment) -> None:
+    installed.run("python", "-c", LEGACY_IMPORTS)
+    assert "Usage: orderwright" in installed.run("python", "-m", "workers", "--help")
+
+
+def test_every_released_name_can_be_imported(installed: Environment) -> None:
+    lines = Path(__file__).with_name("public_names.txt").read_text(encoding="utf-8").splitlines()
+    exports = [line.split(": ") for line in lines if not line.startswith("#")]
+    imports = [f"from {module} import {name}" for module, names in exports for name in names.split()]
+    assert len(imports) > 300
+    installed.run("python", "-c", "\n".join(imports))
+
+
+@pytest.mark.parametrize("module", ["orderwright.workers.simulator", "orderwright.workers.simulator.stripe"])
+def test_released_simulator_commands_still_run(installed: Environment, module: str) -> None:
+    assert "--port-file" in installed.run("python", "-m", module, "--help")
+
+
+def test_importing_the_package_loads_no_submodules(installed: Environment) -> None:
+    loaded = "import sys; before = set(sys.modules); import orderwright; print(*sorted(set(sys.modules) - before))"
+    assert installed.run("python", "-c", loaded) == "orderwright\n"
+
+
+def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
+    environment = Environment(tmp_path)
+    (shop,) = WheelBuilder(str(write(tmp_path / "source", sample_projects.INSTALLED))).build(directory=str(tmp_path))
+    for package in (wheel, shop):
+        environment.install(package)
+    assert environment.run("python", "-m", "teashop.sell") == "domain.order\n"
+    assert "Usage: orderwright" in environment.run("orderwright", "--help")
+    environment.uninstall("orderwright")
+    assert environment.run("python", "-m", "teashop.sell") == "domain.order\n"
+    assert not list(tmp_path.rglob("*orderwright*former*"))
+
+
+def test_demo_runs_from_the_wheel_in_an_empty_directory(installed: Environment) -> None:
+    assert " reshipped" in installed.run("orderwright", "demo", "--workers", "1", within_s=180)

@@ -1,0 +1,240 @@
+"""Each method in the backup guide restores an installation whole: rows, privileges, queues and a custom projection.
+
+The server has two installations, one in the schema `public` and one in another schema. Their owner is no superuser.
+"""
+
+import shutil
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from orderwright.infrastructure.embedded import EmbeddedPostgres
+from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
+from orderwright.infrastructure.embedded.os_account import choose_account
+from orderwright.infrastructure.postgres import migrate
+from tests.kit.postgres.backups import GUIDE, as_server_account, contents, count_events, execute, run, run_script, shop
+from tests.kit.program import Program, order_file
+from tests.kit.servers.selection import local_postgres
+from tests.kit.servers.simulator import Simulator
+from tests.kit.waiting import await_that
+from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
+
+pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup-guide")]
+
+SCHEMAS = ("public", "orderwright")
+ROLES = ("ow_owner", "ow_writer", "ow_projector", "ow_broker")
+PASSWORD = "for-tests"
+GRANTS = "migrate grants --writer ow_writer --projector ow_projector --broker ow_broker"
+DEAD_LETTER = "INSERT INTO dead_letters (kind, reason) VALUES ('message', 'Poison: order A-9 is invalid')"
+
+
+@dataclass(frozen=True)
+class Server:
+    directory: Path
+    dsn: str
+
+    def url(self, schema: str, role: str = "ow_owner") -> str:
+        """Return the URL of the installation in this schema, whose database is named after it."""
+        options = f"-csearch_path={schema}"
+        return make_conninfo(self.dsn, dbname=f"in_{schema}", user=role, password=PASSWORD, options=options)
+
+    def broker_url(self, schema: str) -> str:
+        return f"pgmq://ow_broker:{PASSWORD}@127.0.0.1:{conninfo_to_dict(self.dsn)['port']}/in_{schema}"
+
+    def create_roles_and_databases(self) -> None:
+        for role in ROLES:
+            execute(self.dsn, f"CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}'")
+        execute(self.dsn, "GRANT ow_broker TO ow_owner")
+        for schema in SCHEMAS:
+            execute(self.dsn, f"CREATE DATABASE in_{schema} OWNER ow_owner")
+
+    def contents_of(self, schema: str) -> dict[str, list[Any]]:
+        return contents(make_conninfo(self.dsn, dbname=f"in_{schema}"))
+
+    def contents(self) -> list[dict[str, list[Any]]]:
+        return [self.contents_of(schema) for schema in SCHEMAS]
+
+
+@contextmanager
+def running(directory: Path, binaries: Binaries | None = None, **settings: str) -> Iterator[Server]:
+    """Start a server, and wait for the end of any recovery. All servers have the same superuser password."""
+    if choose_account(directory / "data").owner is not None:
+        pytest.skip("needs user namespaces, or an ordinary user")
+    directory.mkdir(exist_ok=True)
+    (directory / "password").write_text(PASSWORD)
+    settings["full_page_writes"] = "on"  # for base backups
+    with EmbeddedPostgres(directory, listen_tcp=True, durable=False, settings=settings, binaries=binaries) as address:
+        await_that(lambda: execute(address.dsn, "SELECT pg_is_in_recovery()") == [(False,)], within_s=60)
+        yield Server(directory, address.dsn)
+
+
+def ship(server: Server, schema: str, directory: Path, simulator: Simulator, *, orders: int) -> None:
+    """Submit the first `orders` orders and process them, with the least-privileged roles."""
+    writer = shop(directory, server.url(schema, "ow_writer"))
+    order_file(directory / "orders.jsonl", orders)
+    broker = {"ORDERWRIGHT_BROKER_URL": server.broker_url(schema)}
+    run(writer, "submit orders.jsonl", **broker)
+    with writer.running("worker", "--gateway-url", simulator.url, **broker) as worker:
+        await_that(lambda: count_events(server.url(schema), "OrderClosed") == orders, within_s=60)
+        assert worker.stop().code == 0
+
+
+def assert_usable(server: Server, schema: str, directory: Path, simulator: Simulator) -> None:
+    owner = shop(directory, server.url(schema))
+    run(owner, "migrate check")
+    ship(server, schema, directory, simulator, orders=3)
+    run(owner, "replay")
+    assert execute(server.url(schema), "SELECT sum(net) FROM total_revenue") == [(1500,)]
+    assert len(run(owner, "dlq list --json").json()) == 1
+    broker = server.url(schema, "ow_broker")
+    execute(broker, "SELECT pgmq.send('ow_orders', '{}'::jsonb)")
+    assert execute(broker, "SELECT count(*) FROM pgmq.read('ow_orders', 0, 10)") == [(2,)]
+
+
+def install(server: Server, directory: Path, simulator: Simulator) -> None:
+    server.create_roles_and_databases()
+    for schema in SCHEMAS:
+        url = server.url(schema)
+        execute(url, f"CREATE SCHEMA IF NOT EXISTS {schema}")
+        owner = shop(directory, url)
+        for command in ("migrate up", GRANTS, "broker setup", "stock receive MAIN TEA 10 --delivery D-1"):
+            run(owner, command, ORDERWRIGHT_BROKER_URL=server.broker_url(schema))
+        ship(server, schema, directory, simulator, orders=2)
+        execute(url, "CREATE VIEW total_revenue AS SELECT sum(net) AS net FROM daily_revenue")
+        run(owner, "replay")  # also fills the schema orderwright_previous
+        execute(url, DEAD_LETTER)
+        execute(server.url(schema, "ow_broker"), "SELECT pgmq.send('ow_orders', '{}'::jsonb)")
+
+
+@pytest.fixture(scope="module")
+def original(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The directory of a stopped server with both installations."""
+    directory = tmp_path_factory.mktemp("original")
+    simulator = Simulator(directory)
+    try:
+        with running(directory / "postgres") as server:
+            install(server, directory, simulator)
+    finally:
+        simulator.kill()
+    return server.directory
+
+
+@pytest.fixture
+def copy(original: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(original, tmp_path / "old")
+
+
+@pytest.mark.parametrize(
+    ("schema", "options", "block"),
+    [
+        pytest.param("public", "", 0, marks=pytest.mark.night),
+        ("orderwright", "--schema='orderwright*' --schema=pgmq", 0),
+        pytest.param("orderwright", "--format=plain --no-owner --file=orderwright.sql", 1, marks=pytest.mark.night),
+    ],
+    ids=["custom", "custom-selected-schemas", "plain"],
+)
+def test_a_dump_is_restored_on_a_new_server(
+    copy: Path, tmp_path: Path, simulator: Simulator, schema: str, options: str, block: int
+) -> None:
+    with running(copy) as old, running(tmp_path / "new") as new:
+        run_script(f"{GUIDE.shell_blocks_under('Dump')[0].strip()} {options}", tmp_path, DATABASE_URL=old.url(schema))
+        new.create_roles_and_databases()
+        run_script(GUIDE.shell_blocks_under("Restore a dump")[block], tmp_path, DATABASE_URL=new.url(schema))
+        assert new.contents_of(schema) == old.contents_of(schema)
+        run_script(GUIDE.shell_blocks_under("Migrate the restored database")[0], tmp_path, DATABASE_URL=new.url(schema))
+        assert_usable(new, schema, tmp_path, simulator)
+
+
+@pytest.mark.night
+@pytest.mark.parametrize("point_in_time", [False, True], ids=["without-archive", "point-in-time"])
+def test_a_base_backup_is_restored_on_a_new_timeline(
+    copy: Path, tmp_path: Path, simulator: Simulator, *, point_in_time: bool
+) -> None:
+    backup, archive = tmp_path / "new" / "data", tmp_path / "archive"
+    archive.mkdir()
+    take, restore = GUIDE.shell_blocks_under("Base backup")
+    with running(copy, archive_mode="on", archive_command=f"cp %p {archive}/%f") as old:
+        run_script(take, tmp_path, PRIMARY=old.dsn, BACKUP=str(backup))
+        if point_in_time:
+            (restore,) = GUIDE.shell_blocks_under("Point-in-time recovery")
+            run(shop(tmp_path, old.url("orderwright")), "stock receive MAIN TEA 5 --delivery KEPT")
+        expected, [(target,)] = old.contents(), execute(old.dsn, "SELECT clock_timestamp()::text")
+        run(shop(tmp_path, old.url("orderwright")), "stock receive MAIN TEA 7 --delivery LOST")
+        [(segment,)] = execute(old.dsn, "SELECT pg_walfile_name(pg_switch_wal())")
+        await_that((archive / segment).exists, within_s=60)
+    run_script(restore, tmp_path, BACKUP=str(backup), ARCHIVE=str(archive), TARGET=target)
+    with running(backup.parent) as new:
+        assert new.contents() == expected
+        assert execute(new.url("orderwright"), "SELECT timeline FROM this_history()") == [(2,)]
+        assert_usable(new, "orderwright", tmp_path, simulator)
+
+
+def pg_upgrade(old: Path, old_binaries: Binaries, new: Path) -> None:
+    """Upgrade a stopped server to the embedded version."""
+    binaries = find_binaries()
+    with running(new, binaries) as server:
+        execute(make_conninfo(server.dsn, dbname="postgres"), "DROP DATABASE orderwright")
+    script = GUIDE.shell_blocks_under("Major version upgrade")[1].strip()
+    if old_binaries.major < 18 <= binaries.major:
+        script = f'pg_checksums --disable --no-sync "$NEW_DATA"\n{script}'
+    with tempfile.TemporaryDirectory() as sockets:
+        run_script(
+            as_server_account(f"{script} --no-sync", new / "data"),
+            new,
+            OLD_BIN=str(old_binaries.directory),
+            NEW_BIN=str(binaries.directory),
+            OLD_DATA=str(old / "data"),
+            NEW_DATA=str(new / "data"),
+            PGUSER="postgres",
+            PGPASSWORD=PASSWORD,
+            PGSOCKETDIR=sockets,
+        )
+
+
+@pytest.mark.parametrize("start", ["same-version", pytest.param("system-version", marks=pytest.mark.night)])
+def test_pg_upgrade_keeps_migrated_and_unmigrated_databases(
+    request: pytest.FixtureRequest, tmp_path: Path, simulator: Simulator, start: str
+) -> None:
+    binaries = find_binaries() if start == "same-version" else local_postgres()
+    if binaries is None or binaries.major > find_binaries().major:
+        pytest.skip("no older PostgreSQL is installed (Debian: apt install postgresql)")
+    checkout_release(STORED_FORMATS[7], tmp_path / "release", {})
+    directory = request.getfixturevalue("copy") if start == "same-version" else tmp_path / "old"
+    with running(directory, binaries) as old:
+        if start != "same-version":
+            install(old, tmp_path, simulator)
+        execute(old.dsn, "CREATE DATABASE in_released OWNER ow_owner")
+        released = old.url("released")
+        execute(released, "CREATE SCHEMA released")
+        migrate.up(released, folder=tmp_path / "release/source/migrations")
+        execute(released, DEAD_LETTER)
+        prepare = GUIDE.shell_blocks_under("Major version upgrade")[0]
+        run_script(prepare, tmp_path, DATABASE_URL=released, SCHEMA="released")
+        expected = old.contents(), contents(released)
+    pg_upgrade(directory, binaries, tmp_path / "new")
+    with running(tmp_path / "new") as new:
+        assert (new.contents(), contents(new.url("released"))) == expected
+        assert_usable(new, "orderwright", tmp_path, simulator)
+        run(shop(tmp_path, new.url("released")), "migrate up")
+        assert execute(new.url("released"), "SELECT proconfig FROM pg_proc WHERE proname = 'letter_group'") == [(None,)]
+
+
+@pytest.mark.night
+def test_the_embedded_server_moves_to_a_new_data_directory(tmp_path: Path) -> None:
+    program = Program(tmp_path, {})
+    dump, restore = GUIDE.shell_blocks_under("Embedded server")
+    order_file(tmp_path / "orders.jsonl", 1)
+    with program.running("projector") as projector:
+        run(program, "submit orders.jsonl")
+        await_that(lambda: run(program, "orders list --json").json(), within_s=60)
+        run_script(dump, tmp_path)
+        assert projector.stop().code == 0
+    (tmp_path / ".orderwright/postgres").rename(tmp_path / "former")
+    run_script(as_server_account(restore, tmp_path / ".orderwright/postgres/data"), tmp_path)
+    assert run(program, "orders show A-0 --json").json()["order_id"] == "A-0"

@@ -1,0 +1,257 @@
+"""Describe the public surface of the importable Orderwright, and compare it with that of a release.
+
+A surface maps the name of each interface to a list of strings:
+
+- If the name ends in `()`, the list holds the parameters that a caller passes, written as in a Python signature: `/` and
+  `*` separate the kinds, `name=` has a default, and `--key|-k` has two spellings.
+- Any other list holds members, such as fields, choices or columns, and their order does not matter.
+
+`record_surface.py` runs this file as a script in the release's source tree, so it must not import from `tests`.
+"""
+
+import inspect
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, is_dataclass
+from enum import Enum
+from importlib import import_module
+from pathlib import Path
+from typing import Any, get_args, get_type_hints
+
+import msgspec
+
+import orderwright
+from orderwright.application.settings import runtime_settings, startup_settings
+from orderwright.commands import Command
+from orderwright.entrypoints.web.api.openapi import openapi_document
+from orderwright.events import Event
+from orderwright.infrastructure.postgres.projections import READ_MODELS
+from tools.reference import cli, webhook_events
+
+Surface = dict[str, list[str]]
+Entries = Iterator[tuple[str, list[str]]]
+
+ROOT = Path(cli.__file__).parents[2]
+MODULES = (
+    *("", ".commands", ".events", ".imports", ".models", ".outbox", ".testing"),
+    *(".domain.errors", ".domain.outside", ".domain.personal", ".domain.shipping", ".domain.values"),
+)
+"""The documented modules. `tests/system/installed` checks that the names of other released modules can still be imported."""
+INTERNAL_METHODS = {"from_runtime"}  # takes an internal type
+PROTOCOL_METHODS = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__len__", "__call__")
+
+
+def describe() -> Surface:
+    """Return the surface of the Orderwright on the import path."""
+    commands = _command("orderwright", cli.get_command(cli.app))
+    return dict(sorted([*_python(), *commands, *_settings(), *_http(), *_webhooks(), *_metrics(), *_tables()]))
+
+
+def incompatibilities(released: Surface, current: Surface) -> list[str]:
+    """List the changes that break a user of the release. Additions are compatible, unless a caller must supply them."""
+    found = []
+    for name, before in released.items():
+        if name not in current:
+            found.append(f"{name} was removed")
+        elif name.endswith("()"):
+            found += [f"{name}: {problem}" for problem in _broken_calls(_parse(before), _parse(current[name]))]
+        else:
+            found += [f"{name}: {member} was removed" for member in before if member not in current[name]]
+    return found
+
+
+@dataclass(frozen=True)
+class _Parameter:
+    name: str
+    position: int | None
+    by_name: bool
+    required: bool
+
+
+def _parse(signature: list[str]) -> list[_Parameter]:
+    parameters, positional, by_name = [], True, "/" not in signature
+    for item in signature:
+        by_name, positional = by_name or item == "/", positional and not item.startswith("*")
+        if item not in {"/", "*"}:
+            required = not item.endswith("=") and not item.startswith("*")
+            parameters.append(_Parameter(item.rstrip("="), len(parameters) if positional else None, by_name, required))
+    return parameters
+
+
+def _broken_calls(before: list[_Parameter], after: list[_Parameter]) -> Iterator[str]:
+    added = list(after)
+    for old in before:
+        new = next((new for new in added if set(old.name.split("|")) <= set(new.name.split("|"))), None)
+        if new is None:
+            yield f"{old.name} was removed"
+            continue
+        added.remove(new)
+        if old.position not in {None, new.position}:
+            yield f"{old.name} changed its position"
+        if old.by_name and not new.by_name:
+            yield f"{old.name} can no longer be passed by name"
+        if new.required and not old.required:
+            yield f"{old.name} became required"
+    yield from (f"{new.name} is new and required" for new in added if new.required)
+
+
+def _python() -> Entries:
+    [names_file] = ROOT.glob("tests/**/public_names.txt")  # its folder differs between releases
+    listed = names_file.read_text(encoding="utf-8")
+    for module in (import_module(f"orderwright{suffix}") for suffix in MODULES):
+        lines = re.findall(rf"(?m)^{re.escape(module.__name__)}: (.+)", listed)
+        names = sorted({*getattr(module, "__all__", ()), *" ".join(lines).split()} - {"__main__"})
+        yield f"python {module.__name__}", names
+        for name in names:
+            yield from _object(f"python {module.__name__}.{name}", getattr(module, name))
+
+
+def _object(name: str, value: Any) -> Entries:
+    if inspect.isfunction(value):
+        yield f"{name}()", _signature(value)
+    elif inspect.isclass(value) and issubclass(value, Enum):
+        yield name, [f"{key}={member.value}" for key, member in value.__members__.items()]
+    elif inspect.isclass(value):
+        yield from _class(name, value)
+
+
+def _class(name: str, cls: type) -> Entries:
+    own = [base for base in cls.__mro__ if base.__module__.startswith("orderwright")]
+    attributes = {key for base in own for key in (*vars(base), *inspect.get_annotations(base))}
+    members = sorted(key for key in attributes - INTERNAL_METHODS if key[0] != "_" or key in PROTOCOL_METHODS)
+    if issubclass(cls, Command | Event):
+        members = []  # the constructor lists their fields, and only Orderwright uses their other members
+    methods = [key for key in members if inspect.isroutine(getattr(cls, key, None))]
+    bases = [f"except {base.__name__}" for base in cls.__mro__[1:-3]] if issubclass(cls, Exception) else []
+    if members or bases:
+        yield name, [*members, *bases]
+    if is_dataclass(cls) or issubclass(cls, msgspec.Struct) or inspect.isfunction(cls.__init__):
+        yield f"{name}()", _signature(cls)
+    for method in methods:
+        if method not in PROTOCOL_METHODS:
+            yield f"{name}.{method}()", _signature(getattr(cls, method))
+
+
+def _signature(function: Any) -> list[str]:
+    signature = inspect.signature(function)
+    parameters = [
+        item.replace(annotation=item.empty, default=item.empty if item.default is item.empty else ...)
+        for item in signature.parameters.values()
+        if item.name != "self"
+    ]
+    text = str(inspect.Signature(parameters)).strip("()").replace("Ellipsis", "")
+    return text.split(", ") if text else []
+
+
+def _command(path: str, command: Any) -> Entries:
+    """Describe a command and its subcommands. Hidden ones count, because they keep former names working."""
+    types = get_type_hints(command.callback) if command.callback else {}
+    arguments, options, values = [], [], []
+    for parameter in command.params:
+        is_option = parameter.param_type_name == "option"
+        name = "|".join([*parameter.opts, *parameter.secondary_opts])
+        (options if is_option else arguments).append(name + "=" * (not parameter.required))
+        for spelling in (name for name in parameter.opts if not re.fullmatch("-.", name)):
+            values += [f"{spelling}={choice}" for choice in cli._choices(types.get(parameter.name))]
+            values += [f"{spelling} as a flag"] * (is_option and parameter.is_flag)
+            values += [f"{spelling} repeated"] * (parameter.multiple or parameter.nargs == -1)
+    yield f"cli {path}()", [*arguments, "/", "*", *options]
+    if values:
+        yield f"cli {path}", values
+    for name, child in getattr(command, "commands", {}).items():
+        yield from _command(f"{path} {name}", child)
+
+
+def _settings() -> Entries:
+    fields = startup_settings.Settings.model_fields
+    secret_files = startup_settings._secret_files()
+    names = [name + "=" * (not field.is_required()) for name, field in fields.items()]
+    yield "settings()", ["*", *sorted([*names, *(f"{name}=" for name in (*secret_files, *startup_settings.ALIASES))])]
+    yield "settings live", sorted([*runtime_settings.OVERRIDABLE, *runtime_settings._LiveOnlySettings.model_fields])
+    for name, field in fields.items():
+        if choices := cli._choices(field.annotation):
+            yield f"settings {name}", [str(choice) for choice in choices]
+
+
+def _http() -> Entries:
+    document = openapi_document()
+    schemas, requests = document["components"]["schemas"], []
+    for path, operations in document["paths"].items():
+        for method, operation in operations.items():
+            name = f"http {method.upper()} {path}"
+            parameters = {f"{item['in']}:{item['name']}": item for item in operation.get("parameters", ())}
+            if "requestBody" in operation:
+                parameters["body"] = operation["requestBody"]
+            yield f"{name}()", ["*", *(key + "=" * (not item.get("required")) for key, item in parameters.items())]
+            responses = {status: item for status, item in operation["responses"].items() if status < "400"}
+            types = [text for key, item in (parameters | responses).items() for text in _content(key, item)]
+            scopes = [f"scope={scope}" for item in operation.get("security", ()) for scope in item["token"]]
+            yield name, [operation["operationId"], *scopes, *types]
+            requests.append(parameters)
+    for name, schema in schemas.items():
+        yield f"http {name}", list(_types("", schema))
+    for name in _referenced(requests, schemas):
+        required = schemas[name].get("required", ())
+        if fields := schemas[name].get("properties"):
+            yield f"http {name}()", ["*", *(field + "=" * (field not in required) for field in fields)]
+
+
+def _content(name: str, item: dict[str, Any]) -> Iterator[str]:
+    yield from _types(name, item.get("schema", {}))
+    for media_type, content in item.get("content", {}).items():
+        yield from _types(f"{name}({media_type})", content.get("schema", {"type": "any"}))
+
+
+def _types(path: str, schema: dict[str, Any]) -> Iterator[str]:
+    """Flatten a JSON Schema into `field:type` and `field=value`."""
+    if kind := schema.get("$ref") or schema.get("type"):
+        yield from (f"{path}:{name.rpartition('/')[2]}" for name in ([kind] if isinstance(kind, str) else kind))
+    yield from (f"{path}={value}" for value in schema.get("enum", ()))
+    for option in (*schema.get("anyOf", ()), *schema.get("oneOf", ()), *schema.get("allOf", ())):
+        yield from _types(path, option)
+    for key in ("items", "additionalProperties"):
+        if isinstance(schema.get(key), dict):
+            yield from _types(f"{path}[]", schema[key])
+    for name, field in schema.get("properties", {}).items():
+        yield from _types(f"{path}.{name}".lstrip("."), field)
+
+
+def _referenced(value: object, schemas: dict[str, Any]) -> set[str]:
+    found: set[str] = set()
+    while new := set(re.findall(r"#/components/schemas/(\w+)", json.dumps(value))) - found:
+        found |= new
+        value = [schemas[name] for name in new]
+    return found
+
+
+def _webhooks() -> Entries:
+    for kind in webhook_events.EVENT_TYPES:
+        yield f"webhook {kind.name}", list(_fields(webhook_events.payload_type(kind)))
+
+
+def _fields(annotation: Any, prefix: str = "") -> Iterator[str]:
+    if inspect.isclass(annotation) and issubclass(annotation, msgspec.Struct):
+        for field in msgspec.structs.fields(annotation):
+            yield prefix + field.encode_name
+            yield from _fields(field.type, f"{prefix}{field.encode_name}.")
+    for argument in get_args(annotation):
+        yield from _fields(argument, prefix)
+
+
+def _metrics() -> Entries:
+    """Read the manual, because `tests/system/e2e/test_prometheus.py` checks that it lists exactly the exported metrics."""
+    manual = (ROOT / "docs/operations/monitoring.md").read_text(encoding="utf-8")
+    has_label_column = "| Labels |" in manual  # the manual of 0.2.0; later ones write `name{label}`
+    for name, labels, next_cell in re.findall(r"\| `(orderwright_\w+)(\{[\w,]+\})?` \|([^|]*)", manual):
+        yield f"metric {name}", re.findall(r"\w+", next_cell if has_label_column else labels)
+
+
+def _tables() -> Entries:
+    for model in READ_MODELS.values():
+        yield from ((f"table {table.name}", list(table.columns)) for table in model.tables)
+
+
+if __name__ == "__main__":
+    assert Path(orderwright.__file__).is_relative_to(ROOT), f"imported another Orderwright: {orderwright.__file__}"
+    print(json.dumps(describe()))  # noqa: T201

@@ -1,0 +1,34 @@
+"""A migration makes the projector recompute the needs-attention items that it outdates, also with partitions."""
+
+import psycopg
+import pytest
+
+from tests.kit.paths import ROOT
+
+MIGRATIONS = ROOT / "migrations"
+ITEM = """
+INSERT INTO attention_items_v1 (order_id, key, kind, tag, problem, action, command, since, placed_position)
+VALUES ('o1', 'item-1', %s, %s, '', '', '', now(), 1)"""
+
+
+@pytest.mark.parametrize("partitions", [1, 2])
+@pytest.mark.parametrize(
+    ("migration", "item", "position"),
+    [
+        ("0057_label_services", ("hold", "hold INCORRECT_ADDRESS"), 0),
+        ("0057_label_services", ("hold", "hold OTHER"), 7),
+        ("0072_attention_texts", ("stock_check", "check the stock"), 0),
+        ("0072_attention_texts", ("return", "return 12 requested"), 0),
+        ("0072_attention_texts", ("return", "return 12 not settled"), 7),
+    ],
+)
+def test_only_an_outdated_item_resets_the_checkpoints(database, partitions, migration, item, position):
+    with psycopg.connect(database) as connection:
+        connection.execute("SELECT want_partitions('attention', %s)", [partitions])
+        connection.execute("UPDATE checkpoints SET position = 7 WHERE model = 'attention' AND position IS NOT NULL")
+        connection.execute(ITEM, item)
+
+        connection.execute((MIGRATIONS / f"{migration}.sql").read_bytes())
+
+        rows = connection.execute("SELECT position FROM checkpoints WHERE model = 'attention' AND position IS NOT NULL")
+        assert rows.fetchall() == [(position,)] * partitions

@@ -1,0 +1,99 @@
+"""Verify that data stored by the first release is still readable and that its example script still runs."""
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.kit.program import Program, order_line
+from tests.kit.servers.simulator import Simulator
+from tests.kit.waiting import await_that
+from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
+
+pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+
+FOREIGN_ADDRESS = {
+    "name": "Jürgen Łęcki",
+    "street": "Weg 1",
+    "city": "Köln",
+    "country": "DE",
+    "region": "NRW",
+    "postal_code": "50667",
+}
+ORDERS = {
+    "A-0": {},
+    "A-1": {"ship_to": FOREIGN_ADDRESS, "note": "Ring at the neighbour's", "customer_id": "C-2"},
+    "A-2": {
+        "shipping_policy": "ship-complete",
+        "lines": [{"sku": "NONE", "quantity": 1, "amount": 500, "name": "Tea"}],
+    },
+}
+IGNORED_FIELDS = {"events", "stalled"}
+
+
+@pytest.fixture
+def environment(empty_database: str, simulator: Simulator) -> dict[str, str]:
+    return {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
+
+
+def cli_snapshot(program: Program) -> dict[str, Any]:
+    """Collect the orders, events and order list that the CLI shows."""
+    orders = {order_id: program.call("orders", "show", order_id, "--json").json() for order_id in ORDERS}
+    events = [(event["type"], event["actor"]) for order in orders.values() for event in order["events"]]
+    details = {
+        order_id: {k: v for k, v in order.items() if k not in IGNORED_FIELDS} for order_id, order in orders.items()
+    }
+    return {"orders": details, "events": events, "list": program.call("orders", "list", "--json").json()}
+
+
+def differences(before: Any, after: Any, path: str = "") -> list[str]:
+    """List the values that are missing or changed. Added fields are allowed."""
+    if isinstance(before, dict) and isinstance(after, dict):
+        return [
+            difference
+            for name, value in before.items()
+            for difference in differences(value, after.get(name, "nothing"), f"{path}.{name}")
+        ]
+    if isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
+        return [
+            difference for n, value in enumerate(before) for difference in differences(value, after[n], f"{path}[{n}]")
+        ]
+    return [] if before == after else [f"{path} was {before!r} and is {after!r}"]
+
+
+def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str, str], tmp_path: Path) -> None:
+    old, program = checkout_release(FIRST_RELEASE, tmp_path / "former", environment), Program(tmp_path, environment)
+    orders = tmp_path / "orders.jsonl"
+    orders.write_bytes(b"\n".join(order_line(int(name[2:]), **overrides) for name, overrides in ORDERS.items()))
+    old.call("migrate", "up")
+    old.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
+    assert old.call("submit", orders).code == 0
+    assert old.call("orders", "hold", "A-1", "--note", "the customer calls back").code == 0
+    with old.running("worker"), old.running("projector"):
+        await_that(lambda: old.call("orders", "show", "A-0", "--json").json()["outcome"] == "delivered", within_s=60)
+        await_that(lambda: [row["stage"] for row in old.call("orders", "list", "--json").json()].count("closed") == 1)
+    before = cli_snapshot(old)
+
+    assert program.call("migrate", "up").code == 0
+    rescheduled = ".orders.A-2.runs[0]."  # migration 0075 makes a backorder's job due at once
+    changed = {text.split()[0] for text in differences(before, cli_snapshot(program))}
+    assert changed == {f"{rescheduled}due_at", f"{rescheduled}wake_at"}
+    assert program.call("replay", "--verify").code == 0
+    resubmitted = program.call("submit", orders, "--json").json()
+    assert (resubmitted["already_known"], resubmitted["accepted"]) == (len(ORDERS), 0)
+
+
+def test_first_release_example_still_submits_orders(database: str, tmp_path: Path) -> None:
+    checkout_release(FIRST_RELEASE, tmp_path / "former", {})
+    example = shutil.copy(tmp_path / "former/source/examples/submit_orders.py", tmp_path)
+    program = Program(tmp_path, {"DATABASE_URL": database})
+    for _ in range(2):
+        run = subprocess.run(
+            [sys.executable, example], env=program.environment, capture_output=True, text=True, timeout=60, check=False
+        )
+        assert (run.stdout, run.stderr) == ("SHOP-2026-000123\n", "")
+    stored = program.call("work", "list", "--json").json()
+    assert [run["order_id"] for run in stored] == ["SHOP-2026-000123"]

@@ -1,0 +1,53 @@
+"""Check that the product still offers every public interface of the latest release."""
+
+import json
+
+import pytest
+
+from orderwright import AsyncClient, Client  # noqa: F401 - AsyncClient must be derived before a test changes Client
+from tests.system.upgrade.record_surface import RECORD
+from tests.system.upgrade.surface import describe, incompatibilities
+
+RELEASED = json.loads(RECORD.read_text(encoding="utf-8"))["surface"]
+
+
+def test_the_product_offers_the_released_surface():
+    assert incompatibilities(RELEASED, describe()) == []
+
+
+def test_a_changed_method_of_the_product_is_reported(monkeypatch):
+    monkeypatch.setattr(Client, "submit", lambda _self, *, tenant: tenant)
+    assert "python orderwright.Client.submit(): tenant is new and required" in incompatibilities(RELEASED, describe())
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "problems"),
+    [
+        ("a b= * c=", "a b= d= * e= c=", []),
+        ("a / b * c", "a b= c=", []),
+        ("* --key", "* --id|--key", []),
+        ("a", "a *rest **options", []),
+        ("a b=", "a", ["b was removed"]),
+        ("a b=", "a c=", ["b was removed"]),
+        ("* --key|-k=", "* --key=", ["--key|-k was removed"]),
+        ("a **options", "a", ["**options was removed"]),
+        ("a", "a * b", ["b is new and required"]),
+        ("a b=", "a b", ["b became required"]),
+        ("a b", "b a", ["a changed its position", "b changed its position"]),
+        ("a b=", "a c= b=", ["b changed its position"]),
+        ("a b", "a * b", ["b changed its position"]),
+        ("a", "a /", ["a can no longer be passed by name"]),
+    ],
+)
+def test_a_signature_must_accept_every_released_call(before, after, problems):
+    found = incompatibilities({"f()": before.split()}, {"f()": after.split()})
+    assert found == [f"f(): {problem}" for problem in problems]
+
+
+@pytest.mark.parametrize("kind", ["python", "cli", "settings", "http", "webhook", "metric", "table"])
+def test_each_kind_of_interface_may_gain_members_but_not_lose_them(kind):
+    name = next(name for name, members in RELEASED.items() if name.startswith(kind) and members and "()" not in name)
+    first, *others = RELEASED[name]
+    assert incompatibilities(RELEASED, RELEASED | {name: ["new", *others, first], f"{kind} new": []}) == []
+    assert incompatibilities(RELEASED, RELEASED | {name: ["renamed", *others]}) == [f"{name}: {first} was removed"]
+    assert incompatibilities({name: RELEASED[name]}, {}) == [f"{name} was removed"]

@@ -1,0 +1,436 @@
+"""Tests of circuit breakers shared between processes, using a fake clock."""
+
+from datetime import timedelta
+from itertools import pairwise
+from typing import Any
+
+import pytest
+from structlog.testing import capture_logs
+
+from orderwright.application.breakers.model import Limits, State
+from orderwright.domain.errors import (
+    BreakerOpen,
+    CommandRefused,
+    InsufficientFunds,
+    KeyExpired,
+    Poison,
+    RateLimited,
+    Transient,
+    Unavailable,
+)
+from orderwright.domain.process.core.jobs import Step
+from tests.kit.breaker_fleet import (
+    LIMITS,
+    REPLAYED_ERROR,
+    SERVER_ERROR,
+    UNREACHABLE,
+    Fleet,
+    calls,
+    half_open,
+    open_breaker,
+    run,
+)
+
+
+@pytest.fixture
+def fleet() -> Fleet:
+    return Fleet()
+
+
+def test_closed_breaker_needs_no_round_trips(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    before = fleet.round_trips
+    calls(breakers, 500)
+    assert fleet.round_trips == before
+    assert breakers.limited() == frozenset()
+
+
+def test_breaker_opens_for_all_processes(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    open_breaker(fleet, first)
+    fleet.seconds += 0.5
+    second.refresh()
+    for breakers in (first, second):
+        assert breakers.limited() == {"payment"}
+        assert breakers.grant("payment", 10) == 0
+        with pytest.raises(BreakerOpen) as caught:
+            breakers.admit("payment", run())
+        assert caught.value.dependency == "payment"
+        breakers.admit("carrier", run())
+
+
+def test_failed_call_triggers_early_refresh(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    open_breaker(fleet, first)
+    second.report("payment", run(), SERVER_ERROR, 0.0)
+    fleet.seconds += 0.06
+    second.refresh()
+    assert second.limited() == {"payment"}
+
+
+@pytest.mark.parametrize(
+    "error", [SERVER_ERROR, Unavailable("x"), Transient("x"), Poison("garbage"), ValueError("a slip")]
+)
+def test_errors_count_as_failures(fleet: Fleet, error: Exception) -> None:
+    calls(fleet.process(), LIMITS.minimum_calls, error)
+    assert fleet.state() is State.OPEN
+
+
+@pytest.mark.parametrize("error", [CommandRefused("no"), KeyExpired("x"), None])
+def test_rejections_count_as_successes(fleet: Fleet, error: Exception | None) -> None:
+    calls(fleet.process(), 200, error)
+    assert fleet.state() is State.CLOSED
+
+
+def test_an_empty_wallet_does_not_open_the_breaker(fleet: Fleet) -> None:
+    calls(fleet.process(), 200, InsufficientFunds("empty", retry_after_s=300))
+    assert fleet.state() is State.CLOSED
+
+
+def test_replayed_error_does_not_affect_breaker(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    calls(breakers, 200, REPLAYED_ERROR)
+    assert fleet.state() is State.CLOSED
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, LIMITS.permits, REPLAYED_ERROR)
+    assert fleet.state() is State.HALF_OPEN
+    assert breakers.grant("payment", 10) == LIMITS.permits, "the permits were used up"
+
+
+def test_slow_responses_open_breaker(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.seconds += 10
+    calls(breakers, LIMITS.minimum_calls, elapsed_s=LIMITS.slow_s)
+    assert fleet.state() is State.OPEN
+
+
+def test_opening_restores_attempts_immediately_and_again_later(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    began = fleet.now()
+    for number in range(LIMITS.minimum_calls):
+        breakers.report("payment", run(number), SERVER_ERROR, 0.0)
+        fleet.seconds += 0.1
+    ((steps, since),) = fleet.restored
+    assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.SYNC, Step.REFUND, Step.RECOVER, Step.SURCHARGE}
+    assert began - timedelta(seconds=10) < since <= began
+    fleet.seconds += 2.5
+    breakers.refresh()
+    assert fleet.restored == [(steps, since)] * 2
+
+
+def test_unreachable_service_restores_attempts_once_per_failure_series(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    began = fleet.now()
+    for error in (SERVER_ERROR, UNREACHABLE, UNREACHABLE, None, UNREACHABLE):
+        breakers.report("payment", run(), error, 0.0)
+        fleet.seconds += 0.1
+    assert fleet.state() is State.CLOSED
+    start_times = [since for _, since in fleet.restored]
+    assert len(start_times) == 2
+    assert began - timedelta(seconds=10) < start_times[0] <= began < start_times[1] + timedelta(seconds=5)
+
+
+def test_isolated_server_errors_do_not_restore_attempts(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    for _ in range(3):
+        breakers.report("payment", run(), SERVER_ERROR, 0.0)
+    assert fleet.restored == []
+
+
+def test_closing_excludes_outage_from_retry_deadlines(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    began = fleet.now()
+    half_open(fleet, breakers)
+    calls(breakers, LIMITS.permits - 1)
+    assert (fleet.state(), fleet.excluded_periods) == (State.RECOVERING, [])
+    fleet.seconds += 100
+    breakers.refresh()
+    assert (fleet.state(), fleet.excluded_periods) == (State.CLOSED, [(began, fleet.now())])
+
+
+def test_single_probe_closes_breaker_when_backlog_is_empty(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 1)
+    breakers.return_unused("payment", LIMITS.permits - 1)
+    for state in (State.RECOVERING, State.CLOSED):
+        fleet.seconds += 1
+        breakers.refresh()
+        assert fleet.state() is state
+
+
+def test_only_the_opening_process_restores_attempts(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    for number in range(LIMITS.minimum_calls):
+        for breakers in (first, second):
+            breakers.report("payment", run(number), SERVER_ERROR, 0.0)
+    assert len(fleet.restored) == 1
+
+
+def test_half_open_admits_only_jobs_with_permits(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    assert half_open(fleet, breakers) == LIMITS.permits
+    for number in range(LIMITS.permits):
+        breakers.admit("payment", run(number))
+    with pytest.raises(BreakerOpen):
+        breakers.admit("payment", run(99))
+
+
+def test_successful_probes_release_backlog_at_limited_rate(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.backlog = 1000
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2)
+    assert fleet.state() is State.RECOVERING
+    fleet.seconds += 1.0
+    assert breakers.grant("payment", 100) == 1
+    breakers.admit("payment", run(7))
+    with pytest.raises(BreakerOpen):
+        breakers.admit("payment", run(8))
+
+
+def test_failed_probes_reopen_breaker(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2, SERVER_ERROR)
+    assert fleet.state() is State.OPEN
+    assert breakers.grant("payment", 10) == 0
+
+
+def test_a_slow_probe_is_a_failed_probe(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2, elapsed_s=5.0)
+    assert fleet.state() is State.OPEN
+
+
+def test_service_with_its_own_timeout_recovers_through_slow_probes(fleet: Fleet) -> None:
+    breakers = fleet.process(limits=Limits(slow_services={"payment": 65.0}))
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2, elapsed_s=30.0)
+    assert fleet.state() in {State.RECOVERING, State.CLOSED}
+
+
+def test_calls_started_before_state_change_are_ignored(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.backlog = 1000
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2)
+    fleet.seconds += 1.0
+    for number in range(100):
+        breakers.report("payment", run(number), SERVER_ERROR, 1.5)
+    assert fleet.state() is State.RECOVERING
+
+
+def test_unused_permits_are_available_to_other_processes(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    open_breaker(fleet, first)
+    assert half_open(fleet, first) == 3
+    first.return_unused("payment", 2)
+    second.refresh()
+    assert second.grant("payment", 10) == 2
+
+
+def test_breaker_closes_when_backlog_is_empty(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.backlog = 1000
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2)
+    fleet.seconds += 1.0
+    breakers.refresh()
+    assert fleet.state() is State.RECOVERING
+    fleet.backlog = 0
+    fleet.seconds += 1.0
+    breakers.refresh()
+    assert breakers.limited() == frozenset()
+
+
+def test_retry_after_pauses_all_processes(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    fleet.backlog = 100
+    for _ in range(2):  # two concurrent calls
+        first.report("payment", run(), RateLimited("status 429", retry_after_s=120.0), 0.1)
+    fleet.seconds += 119.0
+    second.refresh()
+    assert second.limited() == {"payment"}
+    assert second.grant("payment", 10) == 0
+    with pytest.raises(BreakerOpen):
+        second.admit("payment", run())
+    fleet.seconds += 2.0
+    second.refresh()
+    assert second.grant("payment", 10) == 1
+    assert fleet.restored == []
+
+
+def test_rate_limited_probe_returns_its_permit(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    assert half_open(fleet, breakers) == 3
+    calls(breakers, 1, RateLimited("status 429", retry_after_s=60.0))
+    fleet.seconds += 61.0
+    breakers.refresh()
+    assert breakers.grant("payment", 10) == 3
+
+
+def test_normal_rate_is_measured_while_closed(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.backlog = 10_000
+    for _ in range(200):
+        calls(breakers, 10)
+        fleet.seconds += 0.1
+        breakers.refresh()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2)
+    fleet.seconds += 1.0
+    assert breakers.grant("payment", 1000) == pytest.approx(100 * LIMITS.release_factor * LIMITS.burst_s, abs=1)
+
+
+def test_call_with_status_lookup_uses_two_tokens(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.backlog = 1000
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2)
+    admitted = 0
+    for number in range(100):
+        fleet.seconds += 1.0
+        if breakers.grant("payment", 10):
+            breakers.admit("payment", run(number), 2)
+            admitted += 1
+        if fleet.seconds > 1000 + 15:
+            break
+    assert admitted == pytest.approx(6, abs=1)
+
+
+def test_breaker_uses_local_state_while_store_is_down(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.store_down = True
+    fleet.seconds += 1.0
+    breakers.refresh()
+    calls(breakers, LIMITS.minimum_calls, SERVER_ERROR)
+    with pytest.raises(BreakerOpen):
+        breakers.admit("payment", run())
+    assert half_open(fleet, breakers) == LIMITS.permits
+
+
+def test_local_trip_is_stored_when_store_recovers(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.store_down = True
+    for number in range(LIMITS.minimum_calls):
+        breakers.report("payment", run(number), SERVER_ERROR, 0.0)
+    fleet.store_down = False
+    fleet.seconds += 0.5
+    breakers.refresh()
+    assert fleet.state() is State.OPEN
+
+
+def test_stored_state_overrides_local_pause(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.store_down = True
+    calls(breakers, 1, RateLimited("status 429", retry_after_s=600.0))
+    assert breakers.limited() == {"payment"}
+    fleet.store_down = False
+    fleet.seconds += 0.5
+    breakers.refresh()
+    assert breakers.limited() == frozenset()
+
+
+def test_state_lost_in_failover_is_dropped_from_cache(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    fleet.store.lose_everything()
+    fleet.seconds += 1
+    breakers.refresh()
+    assert breakers.limited() == frozenset()
+    open_breaker(fleet, breakers)
+
+
+def test_stale_read_does_not_overwrite_newer_state(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    fleet.seconds += LIMITS.open_s + 1
+    fleet.store.after_read = lambda: breakers.grant("payment", 1)
+    breakers.refresh()
+    breakers.admit("payment", run())
+
+
+def test_every_process_logs_transitions(fleet: Fleet) -> None:
+    first, second = fleet.process("one"), fleet.process("other")
+    for breakers in (first, second):
+        with capture_logs() as logs:
+            if breakers is first:
+                open_breaker(fleet, first)
+            fleet.seconds += 0.5
+            breakers.refresh()
+        (entry,) = [entry for entry in logs if entry["event"] == "breaker"]
+        fields: dict[str, Any] = {key: entry[key] for key in ("dependency", "before", "after", "reason")}
+        assert fields == {
+            "dependency": "payment",
+            "before": "closed",
+            "after": "open",
+            "reason": "20 of the last 20 calls failed",
+        }
+
+
+@pytest.mark.parametrize("refreshes_first", [False, True])
+def test_the_history_has_no_gap_after_a_change_during_a_store_outage(fleet: Fleet, refreshes_first: bool) -> None:
+    breakers = fleet.process()
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    fleet.store_down, fleet.backlog = True, 1000
+    calls(breakers, LIMITS.permits - 1)
+    fleet.store_down = False
+    for _ in range(2):
+        fleet.seconds += 1
+        if refreshes_first:
+            breakers.refresh()
+        assert bool(breakers.grant("payment", 1)) is not refreshes_first
+
+    history = [(row.before, row.after) for row in reversed(fleet.store.transitions())]
+    states = [State.CLOSED, State.OPEN, State.HALF_OPEN, *([] if refreshes_first else [State.RECOVERING])]
+    assert (history, fleet.state()) == (list(pairwise(states)), states[-1])
+
+
+def test_store_outage_is_logged_once(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    fleet.store_down = True
+    with capture_logs() as logs:
+        for _ in range(5):
+            fleet.seconds += 1.0
+            breakers.refresh()
+    assert [entry["event"] for entry in logs] == ["database unavailable; circuit breakers are using local state"]
+
+
+def test_service_without_breaker_is_never_limited(fleet: Fleet) -> None:
+    breakers = fleet.process()
+    for number in range(100):
+        breakers.report("nobody", run(number), SERVER_ERROR, 0.0)
+    breakers.admit("nobody", run())
+    assert breakers.grant("nobody", 7) == 7
+
+
+def test_recovery_that_starts_during_a_backlog_count_is_not_cut_short(fleet: Fleet, monkeypatch) -> None:
+    breakers = fleet.process(limits=Limits(release_floor=20))
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 1)
+
+    def count_while_a_probe_succeeds(_steps, limit):
+        calls(breakers, 1)
+        return min(1000, limit)
+
+    monkeypatch.setattr(breakers._store, "count_waiting", count_while_a_probe_succeeds)
+    fleet.seconds += 0.5
+    breakers.refresh()
+    assert fleet.state() is State.RECOVERING

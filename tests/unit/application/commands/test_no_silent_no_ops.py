@@ -1,0 +1,370 @@
+"""A command with other data than the stored data is applied or refused. It never succeeds without an effect.
+
+Every command has a row, and every field of a command has a second value in its row.
+"""
+
+import inspect
+import re
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import dataclass, field, fields, replace
+from datetime import UTC, date, datetime
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+from msgspec import structs
+
+from orderwright import CommandRefused, StepResult, application
+from orderwright import commands as c
+from orderwright.application.commands.command import OrderCommand
+from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
+from orderwright.application.orders.add_comment import AddComment
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.application.shipping.packing import PackParcel, UnpackParcel
+from orderwright.domain import outside
+from orderwright.domain.order import Service, SettledElsewhere
+from orderwright.domain.personal import CustomerIdentity, Person
+from tests.kit.shop.custom_steps import StepShop
+
+ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
+MOVED = structs.replace(ADDRESS, street="2 Test Street")
+CUSTOMS = c.CustomsEntry(line=1, hs_code="691200", origin_country="DE")
+LID = c.NewLine(sku="lid", quantity=1, amount=700)
+PACK = PackParcel("o1", lines={1: 3, 2: 1})
+INTERNAL = {
+    "StockBatch": "It has no data besides its commands, which are checked separately.",
+    "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
+    "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
+    "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
+    "SyncShopOrder": "Its data is the shop's order, and `tests/features/shops` checks that each change there has an effect.",
+    "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
+}
+
+
+def picking(shop, **changes):
+    [key] = shop.handler.key_store.get_or_create_keys([CustomerIdentity(customer_id="c1")])
+    shop.submit(customer=key.owner, person=key.encrypt_person(Person(ship_to=ADDRESS)), **changes)
+
+
+def delivered(shop):
+    picking(shop)
+    shop.ship()
+
+
+def pickup(shop):
+    picking(shop, service=Service.PICK_UP, pickup_at="north")
+
+
+def paid_by_gift_card(shop):
+    picking(shop, settled=(SettledElsewhere(by="gift card", amount=4499),), payment_token="")
+
+
+def syncing(shop):
+    picking(shop)
+    shop.handler = replace(shop.handler, policy=structs.replace(shop.policy, sync_payments=True))
+
+
+def refusing(request_type, code, stage):
+    """Return the stage with a service that refuses one type of request."""
+
+    def prepare(shop):
+        call = shop.world.call
+        shop.world.call = lambda request, **options: (
+            outside.Refused(code=code) if isinstance(request, request_type) else call(request, **options)
+        )
+        stage(shop)
+
+    return prepare
+
+
+def with_steps(shop):
+    shop.add_step("erp", result=StepResult.refused("unknown customer"))
+    shop.add_step("export")
+    picking(shop)
+
+
+def then(stage, *commands):
+    def prepare(shop):
+        stage(shop)
+        for command in commands:
+            shop.do(command)
+
+    return prepare
+
+
+OTHER_RUNS = {"name": "export", "parcel": 1, "step_key": "o1:step:erp:3"}
+REFUND = c.RefundOrder("o1", amount=400)
+REQUESTED = then(delivered, *[c.CreateReturn("o1", lines={line: 1}, approve=False) for line in (1, 2)])
+APPROVED = then(delivered, c.CreateReturn("o1", lines={1: 2}), c.CreateReturn("o1", lines={2: 1}))
+RECEIVED = then(APPROVED, c.ReceiveReturn("o1", number=1, restock=True))
+RESHIP = c.ResolveParcel("o1", problem="lost", resolution="replace")
+CANCELLED_REPLACEMENT = then(picking, c.ShipParcel("o1", tracking="T1"), RESHIP, c.CancelOrder("o1-R1"))
+OTHER_STOCK = {"warehouse": "south", "sku": "pot"}
+TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1")
+REFUND_TERMS = {"resolution": "none", "fee": 100, "shipping": True, "earlier_refunds": "deduct"}
+REPLACEMENT_TERMS = {"skus": {1: "pot"}, "address": MOVED, "replacement_id": "other"}
+
+
+@dataclass(frozen=True)
+class Row:
+    """`others` has another value for each field. `flags` names the fields that permit an action and store no data."""
+
+    prepare: Callable[[StepShop], None]
+    command: object
+    others: dict[str, object] = field(default_factory=dict)
+    flags: tuple[str, ...] = ()
+
+
+def settling_rows(prepare, kind, order_id="o1", others=(), **values):
+    """Return a row for a refund after an earlier refund, and a row for a replacement."""
+    refund = kind(order_id, resolution="refund", earlier_refunds="ignore", **values)
+    return [
+        Row(then(prepare, REFUND), refund, {**REFUND_TERMS, **dict(others)}),
+        Row(then(prepare, REFUND), replace(refund, earlier_refunds="deduct"), {"earlier_refunds": "ignore"}),
+        Row(prepare, kind(order_id, resolution="replace", **values), REPLACEMENT_TERMS),
+    ]
+
+
+ROWS = [
+    Row(picking, c.CancelOrder("o1"), {"lines": {1: 9}}),
+    Row(picking, c.CancelOrder("o1", lines={1: 1}), {"lines": {2: 1}}),
+    *(
+        Row(
+            picking,
+            c.HoldOrder("o1", name=name, note="legal"),
+            {"reason": "INCORRECT_ADDRESS", "note": "address", "until": datetime(2100, 1, 1, tzinfo=UTC), "name": "b"},
+        )
+        for name in (None, "a")
+    ),
+    Row(
+        then(picking, c.HoldOrder("o1", name="a"), c.HoldOrder("o1", name="b")),
+        c.ReleaseOrder("o1", name="a"),
+        {"name": "b", "reason": "INCORRECT_ADDRESS"},
+    ),
+    Row(
+        picking,
+        c.EditOrder("o1", swap=[c.Swap(line=2, sku="lid")]),
+        {
+            "swap": [c.Swap(line=2, sku="vase")],
+            "add": [c.NewLine(sku="lid", quantity=1, amount=0)],
+            "remove": {1: 1},
+            "notify": True,
+        },
+        flags=("revision",),
+    ),
+    Row(picking, c.EditOrder("o1", add=[LID], payment="tok_a"), {"payment": "tok_b"}),
+    Row(picking, c.EditOrder("o1", add=[LID], paid_by="Cash"), {"paid_by": "Bank transfer"}),
+    Row(picking, c.ChangeAddress("o1", address=MOVED), {"address": ADDRESS}),
+    Row(picking, c.ChangePaymentToken("o1", token="tok_a"), {"token": "tok_b"}),
+    Row(picking, c.FlagShopChange("o1", change="edited", revision="1"), {"change": "cancelled", "revision": "2"}),
+    Row(
+        with_steps,
+        c.CompleteStep("o1", name="erp", data={"number": 1}),
+        {"name": "export", "parcel": 1, "data": {"number": 2}, "refused": "no", "step_key": "o1:step:erp:2"},
+    ),
+    Row(with_steps, c.CompleteStep("o1", name="export", refused="no license"), {"refused": "embargo"}),
+    Row(with_steps, c.SkipStep("o1", name="erp", note="entered manually"), OTHER_RUNS),
+    Row(with_steps, c.RetryStep("o1", name="erp"), OTHER_RUNS),
+    Row(syncing, SyncPayment("o1")),
+    Row(delivered, REFUND, {"amount": 600, "lines": {1: 1}, "shipping": True}),
+    Row(
+        then(refusing(outside.RefundPayment, "declined", then(delivered, REFUND)), REFUND),
+        c.WithdrawRefund("o1", number=1),
+        {"number": 2},
+    ),
+    Row(
+        then(delivered, REFUND),
+        c.RecordRefundBounced("o1", reference="(the refund)", code="closed"),
+        {"reference": "unknown", "code": "expired"},
+    ),
+    Row(
+        then(picking, c.CancelOrder("o1"), c.ShipParcel("o1", parcel=1, tracking="T1")),
+        c.CollectPayment("o1", how="elsewhere"),
+        {"how": "written_off"},
+    ),
+    Row(picking, AddComment("o1", note="called"), {"note": "called again"}),
+    Row(then(picking, c.HoldOrder("o1")), c.DismissItem("o1", item="hold-1", note="seen"), {"item": "hold-2"}),
+    Row(
+        then(paid_by_gift_card, c.CancelOrder("o1")),
+        c.SettleMoneyOwed("o1", item="(the item)", note="paid"),
+        {"item": "refund-1"},
+    ),
+    Row(
+        picking,
+        c.ShipParcel("o1", parcel=1, tracking="T1", carrier="UPS"),
+        {"parcel": 2, "tracking": "T2", "carrier": "DHL", "lines": {1: 1}},
+        flags=("correct",),
+    ),
+    Row(picking, c.ReportShortPick("o1", parcel=1, lines={1: 1}), {"parcel": 2, "lines": {1: 2}}, ("additional",)),
+    Row(
+        then(picking, c.ShipParcel("o1", tracking="T1")),
+        c.RecordDelivery("o1", parcel=1, outcome="lost"),
+        {"parcel": 2, "outcome": "returned"},
+        flags=("correct",),
+    ),
+    Row(
+        refusing(outside.BuyLabel, outside.LABEL_UNAVAILABLE, picking),
+        c.SetParcelDetails("o1", weight_g=500),
+        {
+            "parcel": 2,
+            "weight_g": 600,
+            "size_cm": (1, 2, 3),
+            "customs": [CUSTOMS],
+            "service": "USPS:Priority",
+            "export_exemption": "NOEEI 30.36",
+        },
+    ),
+    Row(picking, PACK, {"parcel": 2, "lines": {1: 3}}),
+    Row(then(picking, PACK), UnpackParcel("o1"), {"parcel": 2}),
+    Row(pickup, c.MarkReadyForPickup("o1"), {"parcel": 2}),
+    Row(pickup, c.MarkCollected("o1"), {"parcel": 2}),
+    Row(
+        delivered,
+        c.CreateReturn("o1", lines={1: 1}),
+        {
+            "lines": {2: 1},
+            "reason": "wrong_size",
+            "approve": False,
+            "label": True,
+            "warehouse": "south",
+            "unbilled": True,
+        },
+        flags=("override_window",),
+    ),
+    *(
+        Row(REQUESTED, kind("o1", number=1), {"number": 2})
+        for kind in (c.ApproveReturn, c.RejectReturn, c.CancelReturn)
+    ),
+    Row(APPROVED, c.RequestReturnLabel("o1", number=1), {"number": 2}),
+    Row(
+        APPROVED,
+        c.ReceiveReturn("o1", number=1, restock=True),
+        {"number": 2, "restock": False, "lines": {1: 1}, "damaged": {1: 1}, "warehouse": "south", "resolution": "none"},
+    ),
+    *settling_rows(APPROVED, c.ReceiveReturn, number=1, restock=True),
+    *settling_rows(RECEIVED, c.SettleReturn, number=1, others={"number": 2}),
+    *settling_rows(
+        delivered,
+        c.ResolveParcel,
+        problem="damaged",
+        lines={1: 2},
+        others={"parcel": 2, "problem": "lost", "lines": {2: 1}, "restock": True},
+    ),
+    *settling_rows(CANCELLED_REPLACEMENT, c.ResolveCancelledReplacement, "o1-R1"),
+    Row(
+        picking,
+        c.ReceiveStock("north", "cup", 5, delivery="d1"),
+        {"warehouse": "south", "sku": "pot", "quantity": 6, "delivery": "d2", "part": "2"},
+    ),
+    Row(picking, c.AdjustStock("north", "cup", 5, reason="found"), {"warehouse": "south", "sku": "pot", "quantity": 6}),
+    Row(
+        picking,
+        c.ReceiveDelivery("d1", [("north", "cup", 5)]),
+        {"delivery": "d2", "items": [("north", "cup", 6)], "part": "2"},
+    ),
+    Row(
+        picking,
+        c.CountStock("north", "cup", 19),
+        {**OTHER_STOCK, "quantity": 18, "at": datetime(2000, 1, 1, tzinfo=UTC), "packed_included": True},
+        flags=("confirm",),
+    ),
+    Row(
+        picking,
+        c.ExpectStock("north", "cup", 5, delivery="d1", date=date(2027, 1, 4)),
+        {**OTHER_STOCK, "quantity": 6, "delivery": "d2", "date": date(2027, 1, 5)},
+    ),
+    Row(picking, TRANSFER, {**OTHER_STOCK, "quantity": 6, "delivery": "d2", "destination": "east"}),
+    Row(
+        then(picking, TRANSFER),
+        c.CancelIncomingStock("south", "cup", delivery="t1", lost=True),
+        {"warehouse": "north", "sku": "pot", "delivery": "d2", "lost": False},
+    ),
+]
+
+
+@pytest.fixture
+def shop():
+    with closing(StepShop()) as shop:
+        shop.receive("cup", 20)
+        shop.receive("pot", 20)
+        yield shop
+
+
+def explanations(command):
+    """Return other values for the fields in which a repeat may differ."""
+    values = {"note": "another note", "reason": "other", "date": date(2027, 1, 5)}
+    names = {item.name for item in fields(command)} & set(getattr(command, "explanations", ()))
+    return {name: values[name] for name in names}
+
+
+def with_generated_ids(command, shop):
+    if isinstance(command, c.RecordRefundBounced):
+        [share] = shop.view("o1").payment.refunds[1].shares.values()
+        return replace(command, reference=share.reference)
+    return replace(command, item=shop.items()[0]) if isinstance(command, c.SettleMoneyOwed) else command
+
+
+@pytest.mark.parametrize("row", ROWS, ids=lambda row: type(row.command).__name__)
+def test_other_data_is_applied_or_refused(shop, row):
+    row.prepare(shop)
+    command = with_generated_ids(row.command, shop)
+    assert shop.handler.execute(command, actor="staff", key="k").applied
+
+    def repeat(key, **changes):
+        try:
+            return shop.handler.execute(replace(command, **changes), actor="staff", key=key, dry_run=True)
+        except CommandRefused:
+            return c.CommandResult(status=c.Status.TOO_LATE)
+
+    assert repeat("k").status == "duplicate"
+    for key in ("k", ""):
+        for name, value in row.others.items():
+            assert repeat(key, **{name: value}).status in {"applied", "too_late"}, (key, name)
+        for name, value in explanations(command).items():
+            result = repeat(key, **{name: value})
+            assert result.status in {"applied", "too_late"} or name in result.notice, (key, name)
+
+
+def test_every_command_and_each_of_its_fields_has_a_row():
+    root = Path(application.__file__).parent
+    for path in root.rglob("*.py"):
+        if re.search(r"^class \w+\(\w*Command\)", path.read_text(encoding="utf-8"), re.MULTILINE):
+            import_module(".".join([application.__name__, *path.relative_to(root).with_suffix("").parts]))
+    kinds = [OrderCommand, StockCommand, StockBatchCommand]
+    for kind in kinds:
+        kinds += kind.__subclasses__()
+    for kind in kinds:
+        is_base = inspect.isabstract(kind) or (issubclass(kind, OrderCommand) and not hasattr(kind, "operation"))
+        if is_base or kind.__name__ in INTERNAL or not kind.__module__.startswith("orderwright."):
+            continue
+        rows = [row for row in ROWS if type(row.command) is kind]
+        assert rows, f"add a row for {kind.__name__}"
+        covered = {name for row in rows for name in (*row.others, *row.flags, *explanations(row.command))}
+        assert {item.name for item in fields(kind)} - covered <= {"order_id"}, kind.__name__
+
+
+@pytest.mark.parametrize(
+    ("prepare", "command"),
+    [
+        (picking, c.CancelOrder("o1", note="asked")),
+        (then(picking, c.CancelOrder("o1"), c.ShipParcel("o1", parcel=1)), c.CollectPayment("o1", how="elsewhere")),
+        (APPROVED, c.ReceiveReturn("o1", number=1, restock=False, warehouse="south", note="broken")),
+        *(
+            (then(RECEIVED, *refunds), c.SettleReturn("o1", number=1, resolution="refund", earlier_refunds=choice))
+            for refunds in ((), (REFUND,))
+            for choice in ("deduct", "ignore")
+        ),
+    ],
+)
+def test_an_exact_repeat_without_a_key_is_a_success(shop, prepare, command):
+    prepare(shop)
+    shop.do(command)
+    result = shop.do(command)
+    assert (result.status, result.notice) == ("no_change", "")
+
+
+def test_a_paid_refund_cannot_be_withdrawn(shop):
+    then(delivered, REFUND)(shop)
+    with pytest.raises(CommandRefused, match="refund 1 was already paid"):
+        shop.do(c.WithdrawRefund("o1", number=1))

@@ -1,0 +1,182 @@
+"""Tests for log formatting, the key allowlist and value sanitization."""
+
+import ast
+import io
+import json
+import logging
+from collections.abc import Callable, Iterator
+from typing import Any, Literal
+
+import pytest
+import structlog
+
+from orderwright.application.diagnostics import logs
+from tests.kit.paths import ROOT
+
+CARD = "4111111111111111"
+Lines = Callable[[], list[dict[str, Any]]]
+
+
+@pytest.fixture(autouse=True)
+def _restore_logging() -> Iterator[None]:
+    root = logging.getLogger()
+    handlers, level = root.handlers[:], root.level
+    yield
+    root.handlers[:] = handlers
+    root.setLevel(level)
+    structlog.reset_defaults()
+
+
+def configured(*, pretty: bool = False, level: Literal["debug", "info", "warning", "error"] = "info") -> io.StringIO:
+    stream = io.StringIO()
+    logs.configure(pretty=pretty, level=level, stream=stream)
+    return stream
+
+
+def entries(stream: io.StringIO) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in stream.getvalue().splitlines()]
+
+
+def fail(card: str, message: str = "no") -> None:
+    raise ValueError(message + card[:0])
+
+
+def test_an_entry_and_its_newline_are_one_write() -> None:
+    """The processes of `web --workers` share one stream, which can be unbuffered."""
+    writes = []
+
+    class Stream(io.StringIO):
+        def write(self, text: str) -> int:
+            writes.append(text)
+            return len(text)
+
+    logs.configure(pretty=False, level="info", stream=Stream())
+    structlog.get_logger().info("stopping")
+    assert [text[-2:] for text in writes] == ["}\n"]
+
+
+def test_an_entry_is_one_line_of_json_with_time_and_level() -> None:
+    stream = configured()
+    structlog.get_logger().info("order placed", order_id="o1")
+    [entry] = entries(stream)
+    assert (entry["event"], entry["level"], entry["order_id"]) == ("order placed", "info", "o1")
+    assert entry["timestamp"].endswith("Z")
+
+
+@pytest.mark.parametrize("pretty", [True, False])
+def test_keys_outside_the_allowlist_are_dropped(pretty: bool) -> None:
+    stream = configured(pretty=pretty)
+    structlog.get_logger().info("order placed", order_id="o1", body=CARD, payment_token="tok")
+    assert CARD not in stream.getvalue()
+    assert "tok" not in stream.getvalue()
+    assert "o1" in stream.getvalue()
+
+
+@pytest.mark.parametrize("pretty", [True, False])
+def test_traceback_omits_local_variables(pretty: bool) -> None:
+    stream = configured(pretty=pretty)
+    card = CARD
+    try:
+        fail(card)
+    except ValueError:
+        structlog.get_logger().exception("it failed")
+    assert "ValueError" in stream.getvalue()
+    assert "in fail" in stream.getvalue()
+    assert CARD not in stream.getvalue()
+
+
+@pytest.mark.parametrize("pretty", [True, False])
+@pytest.mark.parametrize(
+    "text", ["a\nforged line", "a\r\nb", "\x1b[2Jgone", "\x9b2J", "a\u202eb", "a\u2066b", "\x00", "\ud800"]
+)
+def test_values_cannot_inject_lines_or_terminal_escapes(pretty: bool, text: str) -> None:
+    stream = configured(pretty=pretty)
+    structlog.get_logger().info(text, reason=text, orders=[text], runs={text: text})
+    written = stream.getvalue()
+    assert written.count("\n") == 1
+    if not pretty:
+        decoded = json.loads(written)
+        written = "".join(map(str, [decoded["event"], decoded["reason"], *decoded["orders"], decoded["runs"]]))
+    assert not set(written) & set("\r\x1b\x9b\u202e\u2066\x00\ud800")
+
+
+@pytest.mark.parametrize("pretty", [True, False])
+def test_exception_message_cannot_inject_terminal_escapes(pretty: bool) -> None:
+    stream = configured(pretty=pretty)
+    try:
+        fail(CARD, "\x1b[2J\u202egone")
+    except ValueError:
+        structlog.get_logger().exception("it failed")
+    assert "ValueError" in stream.getvalue()
+    assert not set(stream.getvalue()) & set("\x1b\u202e")
+
+
+def test_long_values_are_truncated() -> None:
+    stream = configured()
+    structlog.get_logger().info("x", reason="a" * 10_000, orders=["b" * 10_000] * 1_000)
+    assert len(stream.getvalue()) < 60_000
+    assert len(entries(stream)[0]["reason"]) == logs.VALUE_LIMIT
+
+
+def test_entries_below_the_level_are_dropped() -> None:
+    stream = configured(level="warning")
+    structlog.get_logger().info("quiet")
+    structlog.get_logger().warning("loud")
+    assert [entry["event"] for entry in entries(stream)] == ["loud"]
+
+
+def test_library_loggers_use_the_same_format() -> None:
+    stream = configured()
+    logging.getLogger("kombu.some").warning("it is %s\nforged", "away")
+    [entry] = entries(stream)
+    assert (entry["event"], entry["level"], entry["logger"]) == ("it is away\\nforged", "warning", "kombu.some")
+
+
+def test_library_info_messages_are_suppressed() -> None:
+    stream = configured(level="debug")
+    logging.getLogger("amqp").info("frame received")
+    assert stream.getvalue() == ""
+
+
+def test_malformed_library_log_call_does_not_raise() -> None:
+    stream = configured()
+    logging.getLogger("amqp").warning("%d of %s", "one")  # noqa: PLE1206 - that is the point
+    assert [entry["event"] for entry in entries(stream)] == ["%d of %s"]
+
+
+def test_the_traceback_of_a_library_is_kept() -> None:
+    stream = configured()
+    try:
+        fail(CARD)
+    except ValueError:
+        logging.getLogger("kombu").exception("it failed")
+    assert "ValueError" in entries(stream)[0]["exception"]
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [("plain", "plain"), ("Zoë", "Zoë"), ("a\tb", "a\\tb"), ("\u202e", "\\u202e"), ("\U0001f600", "\U0001f600")],
+)
+def test_printable_escapes_only_control_characters(text: str, shown: str) -> None:
+    assert logs.printable(text) == shown
+
+
+@pytest.mark.parametrize("package", ["application", "infrastructure", "workers", "entrypoints"])
+def test_every_logged_key_is_in_the_allowlist(package: str) -> None:
+    """The allowlist drops unknown keys silently."""
+    trees = [ast.parse(path.read_text(encoding="utf-8")) for path in (ROOT / package).rglob("*.py")]
+    calls = [
+        node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call) and _is_log_method(node.func)
+    ]
+    keys = {keyword.arg for call in calls for keyword in call.keywords if keyword.arg}
+    assert calls
+    assert keys <= logs.ALLOWED
+
+
+def _is_log_method(function: ast.expr) -> bool:
+    return (
+        isinstance(function, ast.Attribute)
+        and isinstance(function.value, ast.Name)
+        and function.value.id == "log"
+        and function.attr in {"debug", "info", "warning", "error", "exception"}
+    )

@@ -1,0 +1,47 @@
+"""Sanity checks for the test environment: xdist groups, lock files and module aliases."""
+
+import subprocess
+import sys
+from importlib.util import find_spec
+
+import pytest
+
+from tests.kit.paths import ROOT
+
+
+@pytest.mark.xdist_group("together")
+def test_xdist_group_is_appended_to_the_node_id(request: pytest.FixtureRequest) -> None:
+    """Grouping relies on this suffix, and some pytest versions ignore it."""
+    if not request.config.getoption("loadgroup", default=False):
+        pytest.skip("not in one of several processes (--dist loadgroup)")
+    assert request.node.nodeid.endswith("@together")
+
+
+def test_lock_files_include_all_transitive_dependencies() -> None:
+    """Lock files are installed without dependency resolution."""
+    check = [sys.executable, "-m", "pip", "check"]
+    if find_spec("pip") is None:
+        check = ["uv", "pip", "check", "--python", sys.executable]
+    result = subprocess.run(check, capture_output=True, text=True, check=False, timeout=60)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+def test_no_module_is_loaded_under_two_names() -> None:
+    """Aliases resolve to the same modules, even with the source directories on the import path."""
+    program = """
+import importlib, os, pkgutil, sys
+import orderwright, domain.errors, infrastructure.intake, workers.intake, workers.producer
+for found in pkgutil.walk_packages(orderwright.__path__, "orderwright."):
+    importlib.import_module(found.name)
+loaded = [one for name, one in list(sys.modules.items()) if name not in ("domain", "infrastructure", "workers")]
+files = [os.path.realpath(one.__file__) for one in loaded if getattr(one, "__file__", None)]
+ours = [file for file in files if file.startswith(os.getcwd() + os.sep) and ".venv" not in file]
+ours = [file for file in ours if "former_names" not in file]  # aliases define nothing
+print(len(ours), *{file for file in ours if ours.count(file) > 1})
+"""
+    result = subprocess.run(
+        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, timeout=60, check=True
+    )
+    module_count, *duplicates = result.stdout.split()
+    assert int(module_count) > 300
+    assert duplicates == []

@@ -1,0 +1,48 @@
+"""The payment's state after operations that were lost in a restore or made at the provider."""
+
+import pytest
+
+from orderwright.domain.payment import DECIDER, events
+from tests.kit.examples import LATER, NOON, eur
+
+AUTHORIZED = (
+    events.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(1000), at=NOON),
+    events.Authorized(key="o1:auth:1", reference="pi_1", amount=eur(1000), expires_at=LATER, at=NOON),
+)
+VOID_STARTED = events.VoidStarted(key="o1:void:1", ordinal=1, at=NOON)
+VOID_FAILED = events.VoidFailed(key="o1:void:1", code="not_allowed", at=NOON)
+
+
+def test_new_operations_are_numbered_after_those_that_a_restore_lost():
+    lost = {"o1:auth:3": "authorize", "o1:void:2": "void", "o1+1:capture:4": "capture", "o1+1:refund:5:1": "refund"}
+    keys = tuple(events.ReservedKey(key=key, operation=operation) for key, operation in lost.items())
+    payment = DECIDER.fold([*AUTHORIZED, events.PaymentKeysReserved(keys=keys, at=NOON)])
+    assert (payment.authorizations, payment.voids, payment.captures, payment.refund_runs) == (3, 2, {"o1+1": 4}, 5)
+
+
+@pytest.mark.parametrize(("captured", "void_failed"), [(999, "not_allowed"), (1000, None)])
+def test_a_failed_void_matters_until_the_whole_authorization_is_captured(captured, void_failed):
+    capture = events.CapturedExternally(
+        capture_id="o1+e1+0", payment="pi_1", amount=eur(captured), from_authorization=captured, at=NOON
+    )
+    assert DECIDER.fold([*AUTHORIZED, VOID_STARTED, VOID_FAILED, capture]).void_failed == void_failed
+
+
+@pytest.mark.parametrize("result", [VOID_FAILED, events.Voided(key="o1:void:1", reference="v", amount=eur(7), at=NOON)])
+def test_the_void_of_an_unused_payment_does_not_count_for_the_order_s_own(result):
+    synced = events.PaymentSynced(unused=(events.UnusedPayment(token="pi_2", amount=eur(7)),), at=NOON)
+    started = DECIDER.fold([synced, VOID_STARTED])
+    assert (started.open.token, started.open.amount) == ("pi_2", eur(7))
+    payment = DECIDER.fold([synced, VOID_STARTED, result])
+    assert (payment.open, payment.voided, payment.void_failed) == (None, None, None)
+
+
+@pytest.mark.parametrize(
+    ("code", "is_authorized", "of_rejected"),
+    [("amount_mismatch", False, True), ("amount_mismatch", True, False), ("no_funds", False, False)],
+)
+def test_only_the_refund_of_a_rejected_payment_may_be_charged_again(code, is_authorized, of_rejected):
+    declined = events.AuthorizationDeclined(key="o1:auth:1", code=code, kind="soft", at=NOON)
+    refund = events.RefundedExternally(payment="pi_0", reference="re_1", amount=eur(500), at=NOON)
+    payment = DECIDER.fold([AUTHORIZED[0], declined, *(AUTHORIZED if is_authorized else ()), refund])
+    assert payment.external_refunds["re_1"].of_rejected == of_rejected

@@ -1,0 +1,119 @@
+"""Pin the job ordinals that select emails and label checks.
+
+Events and idempotency keys store these numbers. If one changed, workers would send the emails of existing orders again.
+"""
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import outside, returns
+from orderwright.domain import payment as payments
+from orderwright.domain.process import Template, steps
+from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.returns.label import ReturnLabel
+from orderwright.domain.returns.state import Return, ReturnStatus
+from orderwright.entrypoints.web.dashboard.display_text import email_description
+from tests.kit.examples import CUPS, NOON, POT, an_order, assigned, eur, units, waiting
+from tests.kit.views import APPROVED, authorized, handed_over, parcel, planned, scheduled, view_after
+from tests.unit.domain.process.payments.test_refunds import begin, respond, with_refund
+
+PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))
+PICKUP = replace(PLANNED, fulfillments={1: replace(PLANNED.fulfillments[1], ready_for_pickup=True, picking=True)})
+PLACED = view_after(replace(an_order(), letters=("placed",)))
+DELAYED = planned(authorized(placed=replace(an_order(), letters=("delayed",))), backorders=(waiting(units(CUPS)),))
+DECLINED = view_after(
+    an_order(),
+    APPROVED,
+    payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON),
+    payments.AuthorizationDeclined(key="o1:auth:1", code="no", kind="soft", at=NOON),
+    orders.HoldPlaced(reason=orders.HoldReason.AWAITING_PAYMENT, note="", by="ann", at=NOON),
+)
+CANCELLED = view_after(
+    an_order(), orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=orders.CancelReason.INVENTORY, at=NOON)
+)
+REFUNDED, _ = respond(begin(with_refund())[0], outside.PaymentRefunded(reference="b1", amount=eur(4499)))
+
+
+def with_return(number, status, **fields):
+    opened = returns.ReturnRequested(
+        number=number, units=(units(POT),), reason="other", warehouse="north", late=False, by="ann", note="", at=NOON
+    )
+    item = Return(opened=opened, status=ReturnStatus(status), **fields)
+    return replace(PLANNED, returns=returns.Returns(by_number={number: item}))
+
+
+def label(number):
+    return fulfillments.LabelPurchased(
+        key=f"o1+1:label:{number}", tracking=f"T{number}", carrier="swift", cost=eur(490), voidable=True, at=NOON
+    )
+
+
+def request_of(view, step, part, ordinal):
+    return steps.begin(view, Job(JobKey("o1", step, part, ordinal), 1, 1), steps.Context(now=NOON)).request
+
+
+LABELLED_RETURN = with_return(2, "approved", label=ReturnLabel(purchased=label(1)))
+SETTLED = returns.ReturnSettled(
+    number=12, resolution="replace", units=(units(POT),), replacement_id="o1-R12", by="ann", note="", at=NOON
+)
+
+
+def test_the_public_template_numbers_never_change():
+    assert {name: value for name, value in vars(Template).items() if name.isupper()} == {
+        "SHIPPED": 1,
+        "PLACED": 2,
+        "DELAYED": 3,
+        "READY_FOR_PICKUP": 4,
+        "PAYMENT_DECLINED": 1_000,
+        "CANCELLED": 2_000,
+        "REFUNDED": 3_000_000,
+        "RETURN": 4_000_000,
+        "EDITED": 100_000_000,
+    }
+
+
+@pytest.mark.parametrize(
+    ("view", "part", "ordinal", "template", "description"),
+    [
+        (handed_over(PLANNED), 1, 1, "parcel_shipped", "parcel 1 shipped"),
+        (PLACED, 0, 2, "order_placed", "order confirmation"),
+        (DELAYED, 0, 3, "order_delayed", "delay notice"),
+        (PICKUP, 1, 4, "ready_for_pickup", "parcel 1 ready for pickup"),
+        (DECLINED, 0, 1_001, "payment_declined", "payment failure notice"),
+        (CANCELLED, 0, 2_001, "order_cancelled", "cancellation notice"),
+        (REFUNDED, 0, 3_000_001, "refunded", "refund notice"),
+        (with_return(1, "approved"), 0, 4_000_011, "return_approved", "return approved (return 1)"),
+        (with_return(1, "rejected"), 0, 4_000_012, "return_rejected", "return rejected (return 1)"),
+        (with_return(2, "received"), 0, 4_000_023, "return_received", "return received (return 2)"),
+        (LABELLED_RETURN, 0, 4_000_024, "return_label", "return label (return 2)"),
+        (
+            with_return(12, "settled", settlement=SETTLED),
+            0,
+            4_000_125,
+            "replacement_created",
+            "replacement created (return 12)",
+        ),
+    ],
+)
+def test_the_ordinal_of_an_email_never_changes(view, part, ordinal, template, description):
+    assert (Step.NOTIFY, part, ordinal) in scheduled(view)
+    request = request_of(view, Step.NOTIFY, part, ordinal)
+    assert (request.key, request.template) == (f"o1:notify:{part}:{ordinal}", template)
+    assert email_description(part, ordinal) == description
+
+
+def test_the_ordinals_of_label_checks_never_change():
+    packed_by_staff = replace(
+        PLANNED.fulfillments[1], created=replace(PLANNED.fulfillments[1].created, sender="person")
+    )
+    view = parcel(replace(PLANNED, fulfillments={1: packed_by_staff}), 1, label(1), label(2))
+    cancellation = orders.CancellationRequested(reason=orders.CancelReason.CUSTOMER, note="", by="ann", at=NOON)
+    view = view_after(cancellation, view=view)  # the fourth event of the order's main stream
+    checks = {
+        ordinal: request_of(view, step, part, ordinal).tracking
+        for step, part, ordinal in scheduled(view)
+        if step is Step.DELIVER
+    }
+    assert checks == {2: "T1", 3: "T2", 1_004: "T2"}

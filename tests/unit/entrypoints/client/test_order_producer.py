@@ -1,0 +1,36 @@
+"""`OrderProducer` batches orders by count and size."""
+
+from collections.abc import Sequence
+
+from orderwright.application.intake.accept import Accepted, Outcome, Refused
+from orderwright.entrypoints.client.order_producer import OrderProducer
+from tests.kit.corpus import document, encoded
+
+
+class RecordingTransport:
+    """Accepts every order and records the batch sizes."""
+
+    def __init__(self) -> None:
+        self.batch_sizes: list[int] = []
+
+    def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
+        self.batch_sizes.append(len(documents))
+        return [Accepted(order_id=f"{sum(self.batch_sizes[:-1]) + index}") for index in range(len(documents))]
+
+    def close(self) -> None:
+        """There are no connections to close."""
+
+
+def test_large_orders_are_split_by_size_and_outcomes_keep_input_order() -> None:
+    transport = RecordingTransport()
+    large = [encoded(document(order_id=str(number))).ljust(1_500_000) for number in range(5)]
+    outcomes = list(OrderProducer(transport).submit_many([*large[:2], b"{", *large[2:]]))
+    assert [type(outcome) for outcome in outcomes] == [Accepted, Accepted, Refused, Accepted, Accepted, Accepted]
+    assert [outcome.order_id for outcome in outcomes] == ["0", "1", None, "2", "3", "4"]
+    assert transport.batch_sizes == [2, 2, 1]
+
+
+def test_small_orders_are_sent_in_batches_of_100() -> None:
+    transport = RecordingTransport()
+    assert len(list(OrderProducer(transport).submit_many([encoded(document())] * 250))) == 250
+    assert transport.batch_sizes == [100, 100, 50]

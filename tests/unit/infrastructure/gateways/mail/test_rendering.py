@@ -1,0 +1,201 @@
+"""Email rendering: content, localization, custom templates and template validation."""
+
+import re
+from collections.abc import Callable, Mapping
+from pathlib import Path
+
+import pytest
+
+from orderwright.domain.errors import Misconfigured
+from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
+from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
+from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
+from orderwright.infrastructure.gateways.mail.template_validation import find_problems
+from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
+from tests.kit.paths import ROOT
+
+Write = Callable[[str, str], None]
+
+MANUAL = ROOT / "docs/how-to/email.md"
+REFUND = {"amount": "123450", "currency": "EUR"}
+
+
+@pytest.fixture
+def write_template(tmp_path: Path) -> Write:
+    def write(name: str, text: str) -> None:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text, encoding="utf-8")
+
+    return write
+
+
+def render(
+    name: str, facts: Mapping[str, str], *, directory: Path | None = None, language: str = "en", tracking_url: str = ""
+) -> RenderedEmail:
+    renderer = EmailRenderer(
+        template_files(directory), shop="Shop", language=language, links=TrackingLinks(tracking_url)
+    )
+    return renderer.render(name, facts, order="1001", to="Ada")
+
+
+def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:
+    """Return the problems in a custom template directory, or an empty tuple if every email renders."""
+    templates = template_files(directory)
+    return (*templates.problems, *find_problems(EmailRenderer(templates, shop="Shop")))
+
+
+def problems(directory: Path) -> list[str]:
+    return [str(problem).removeprefix(f"{directory}/") for problem in check_templates(directory)]
+
+
+def test_builtin_templates_are_valid_and_have_html_versions() -> None:
+    assert not check_templates(None)
+    assert all(
+        render(name, facts[0], language=tag).html for name, facts in EMAIL_SAMPLES.items() for tag in ("en", "de")
+    )
+
+
+@pytest.mark.parametrize(
+    ("language", "subject", "amount"),
+    [
+        ("de", "Ihre Erstattung: Bestellung 1001", "1.234,50\xa0€"),
+        ("de-AT", "Ihre Erstattung: Bestellung 1001", "€\xa01.234,50"),
+        ("DE_x", "Ihre Erstattung: Bestellung 1001", "1.234,50\xa0€"),
+        ("en-GB", "Your refund: order 1001", "€1,234.50"),
+        ("fr", "Your refund: order 1001", "€1,234.50"),
+        ("", "Your refund: order 1001", "€1,234.50"),
+    ],
+)
+def test_email_uses_the_customer_language(language: str, subject: str, amount: str) -> None:
+    email = render("refunded", {**REFUND, "language": language})
+    assert email.subject == subject
+    assert amount in email.text
+
+
+@pytest.mark.parametrize(
+    ("minor_units", "currency", "shown"),
+    [
+        ("1500", "JPY", "¥1,500"),
+        ("1234", "KWD", "KWD1.234"),
+        ("1234", "IQD", "IQD1.234"),
+        ("5", "USD", "$0.05"),
+    ],
+)
+def test_amounts_have_the_decimals_of_their_currency(minor_units: str, currency: str, shown: str) -> None:
+    assert f"refunded {shown} for" in render("refunded", {"amount": minor_units, "currency": currency}).text
+
+
+@pytest.mark.parametrize(("language", "shown"), [("en", "by January 15, 2027."), ("de", "bis zum 15. Januar 2027 ")])
+def test_delay_email_states_the_expected_date_if_there_is_one(language: str, shown: str) -> None:
+    dated = render("order_delayed", {"lines": "1 x A", "expected_on": "2027-01-15"}, language=language)
+    assert shown in dated.text
+    assert shown in (dated.html or "")
+    assert shown.split(maxsplit=1)[0] + " " not in render("order_delayed", {"lines": "1 x A"}, language=language).text
+
+
+def test_shipping_email_links_to_the_tracking_page() -> None:
+    pattern = "https://carrier.example/?id={tracking}"
+    email = render("parcel_shipped", {"tracking": 'A&"1'}, tracking_url=pattern)
+    assert "https://carrier.example/?id=A%26%221" in email.text
+    assert 'href="https://carrier.example/?id=A%26%221"' in (email.html or "")
+    assert 'Tracking number: A&"1' in render("parcel_shipped", {"tracking": 'A&"1'}).text
+    assert "track" not in render("parcel_shipped", {"tracking": ""}, tracking_url=pattern).text.lower()
+
+
+def test_tracking_link_defaults_to_the_carrier_page() -> None:
+    email = render("parcel_shipped", {"tracking": "1Z999", "carrier": "UPS"})
+    assert "https://www.ups.com/track?tracknum=1Z999" in email.text
+
+
+def test_cancelled_lines_handle_commas_and_markup_in_skus() -> None:
+    facts = {"reason": "inventory", "lines": "2 x tea, green, 1 x <b>, and 3 more"}
+    email = render("lines_cancelled", facts, language="de")
+    assert "- 2 x tea, green\n- 1 x <b>\n- und 3 weitere\n" in email.text
+    assert "<bdi>1 x &lt;b&gt;</bdi>" in (email.html or "")
+
+
+def test_custom_template_overrides_only_its_own_email(write_template: Write, tmp_path: Path) -> None:
+    write_template("de/refunded.txt", "Subject: Geld für {{ name }}\n\n{{ amount }} am {{ '2026-12-21' | date }}\n")
+    email = render("refunded", REFUND, directory=tmp_path, language="de")
+    assert (email.subject, email.text) == ("Geld für Ada", "1.234,50\xa0€ am 21. Dezember 2026\n")
+    assert email.html is None, "built-in HTML must not accompany a custom text template"
+    assert render("order_cancelled", {"reason": "staff"}, directory=tmp_path, language="de").html
+
+
+def test_custom_layout_applies_to_builtin_html(write_template: Write, tmp_path: Path) -> None:
+    write_template("_layout.html", "<html dir={{ direction }}>{% block letter %}{% endblock %}<img src=logo></html>")
+    assert "<img src=logo>" in (render("refunded", REFUND, directory=tmp_path).html or "")
+
+
+def test_a_shop_adds_a_language(write_template: Write, tmp_path: Path) -> None:
+    write_template("ar/refunded.txt", "Subject: {{ order }}\n\n{{ amount }}\n")
+    write_template("ar/refunded.html", "<p dir={{ direction }}>{{ name }}</p>")
+    assert not problems(tmp_path)
+    assert render("refunded", {**REFUND, "language": "ar-EG"}, directory=tmp_path).html == "<p dir=rtl>Ada</p>"
+    with pytest.raises(Misconfigured, match="templates for language 'ar': parcel_shipped"):
+        render("refunded", REFUND, directory=tmp_path, language="ar")
+
+
+def test_template_with_bom_and_crlf_is_accepted(tmp_path: Path) -> None:
+    (tmp_path / "de").mkdir()
+    (tmp_path / "de" / "refunded.txt").write_bytes("Subject: Für Sie\r\n\r\n{{ amount }}\r\n".encode("utf-8-sig"))
+    assert not problems(tmp_path)
+    assert render("refunded", REFUND, directory=tmp_path, language="de").subject == "Für Sie"
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "problem"),
+    [
+        ("en/refunded.txt", "Subject: x\n\n{{ amout }}", "en/refunded.txt:3: unknown variable 'amout' in refunded"),
+        (
+            "en/refunded.txt",
+            "Subject: x\n{% if 0 %}\n{{ y }}{% endif %}",
+            "en/refunded.txt:3: unknown variable 'y' in refunded",
+        ),
+        ("en/refunded.txt", "Subject: x\n{% if shop %}", "en/refunded.txt:2: Unexpected end of template"),
+        ("en/refunded.txt", "Subject: x\n{{ shop | loud }}", "en/refunded.txt:2: unknown filter 'loud'"),
+        ("en/refunded.txt", "Subject: x\n\n{{ shop.owner.name }}", "en/refunded.txt:3: 'str object' has no attribute"),
+        ("en/refunded.txt", "Subject: x\n{{ 1 / 0 }}", "en/refunded.txt:2: division by zero"),
+        ("en/refunded.txt", "Subject: x\n{{ shop.__class__.mro() }}", "en/refunded.txt:2: access to attribute"),
+        ("en/refunded.txt", "Subject: x\n{% include 'y' %}", "en/refunded.txt:2: y"),
+        (
+            "en/refunded.txt",
+            "Hello {{ name }}",
+            "en/refunded.txt:1: the template must start with a `Subject: ...` line",
+        ),
+        (
+            "en/refunded.html",
+            "{% include 'en/refunded.txt' %}",
+            "en/refunded.html:1: HTML cannot include the plain text template en/refunded.txt",
+        ),
+        ("_layout.html", "\n{{ owner }}", "_layout.html:2: 'owner' is undefined"),
+        ("en/refund.txt", "Subject: x", "en/refund.txt: unknown template"),
+        ("fr/refunded.html", "x", "fr/refunded.html: this HTML template is unused"),
+        ("pictures/refunded.txt", "x", "pictures: the directory name must be a language tag"),
+    ],
+)
+def test_template_problem_is_reported_with_file_and_line(
+    name: str, text: str, problem: str, write_template: Write, tmp_path: Path
+) -> None:
+    write_template(name, text)
+    assert problems(tmp_path)[0].startswith(problem)
+
+
+def test_example_template_in_the_docs_renders(write_template: Write, tmp_path: Path) -> None:
+    text, html = re.findall(r"```(?:text|html)\n((?:Subject:|{%).*?)```", MANUAL.read_text(encoding="utf-8"), re.DOTALL)
+    write_template("en/refunded.txt", text)
+    write_template("en/refunded.html", html)
+    assert not problems(tmp_path)
+    assert render("refunded", REFUND, directory=tmp_path).subject == "€1,234.50 for you"
+
+
+def test_missing_template_directory_is_reported(tmp_path: Path) -> None:
+    assert "directory not found" in str(check_templates(tmp_path / "nowhere")[0])
+
+
+def test_a_custom_language_without_return_templates_stays_valid(write_template: Write, tmp_path: Path) -> None:
+    for name in ("parcel_shipped", "payment_declined", "payment_unfinished", "order_cancelled", "lines_cancelled"):
+        write_template(f"fr/{name}.txt", "Subject: Commande\n\nBonjour")
+    write_template("fr/refunded.txt", "Subject: Remboursement\n\n{{ amount }}")
+    assert problems(tmp_path) == []
+    assert render("return_received", {"return_number": "1"}, directory=tmp_path, language="fr").language == "en"

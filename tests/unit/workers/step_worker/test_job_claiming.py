@@ -1,0 +1,157 @@
+"""Tests of how a worker claims jobs when circuit breakers, rate limits or its own capacity restrict calls."""
+
+from collections import Counter
+from datetime import timedelta
+
+import pytest
+
+from orderwright.application.breakers.worker_interfaces import AllClosed
+from orderwright.application.engine.order_runner import Call
+from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
+from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S, Claims
+from orderwright.workers.step_worker.lease import WorkerLease
+from orderwright.workers.step_worker.mailbox import Mailbox, WakeUp
+from orderwright.workers.step_worker.settings import Counters, WorkerSettings
+from tests.kit.memory.clock import Clock
+from tests.kit.memory.store import MemoryStore
+
+
+class PaymentLimited(AllClosed):
+    """Fake breakers that limit the payment service to a fixed number of grants per request."""
+
+    def __init__(self) -> None:
+        self.grants_per_request = 4
+        self.returned = 0
+
+    def limited(self) -> frozenset[str]:
+        return frozenset({"payment"})
+
+    def grant(self, dependency: str, wanted: int, /) -> int:
+        return min(self.grants_per_request, wanted)
+
+    def return_unused(self, dependency: str, count: int, /) -> None:
+        self.returned += count
+
+
+class NoCalls:
+    """Call executor that does nothing."""
+
+    def submit(self, call: Call) -> None: ...
+
+    def cancel(self) -> list[Call]:
+        return []
+
+    def poll(self) -> None: ...
+
+
+class Worker:
+    """A `Claims` instance with an in-memory store. Each poll advances the clock by 100 ms."""
+
+    def __init__(self, *, in_flight: int = 1000) -> None:
+        self.seconds = 0.0
+        self.backlogged: set[str] = set()
+        self.job_limits: dict[str, int] = {}
+        self.store = MemoryStore(Clock())
+        self.in_flight = ClaimedJobs()
+        self.breakers = PaymentLimited()
+        lease = WorkerLease(self.store, "w", timedelta(seconds=30), lambda: None)
+        lease.acquire()
+        deps = Dependencies(
+            store=self.store,
+            calls=NoCalls(),
+            send_wakeups=lambda _: None,
+            mailbox=Mailbox(),
+            lease=lease,
+            breakers=self.breakers,
+            grants=self.breakers,
+            clock=lambda: self.seconds,
+            has_backlog=lambda service: service in self.backlogged,
+            job_limits=lambda: self.job_limits,
+        )
+        self.claims = Claims(deps, WorkerSettings(name="w", in_flight=in_flight), self.in_flight, Counters())
+
+    def want(self, step: Step, count: int) -> None:
+        self.store.enqueue_missing([DesiredJob(JobKey(f"{step}-{number:03}", step)) for number in range(count)])
+
+    def poll(self, times: int) -> Counter[str]:
+        for _ in range(times):
+            self.seconds += GRANT_INTERVAL_S
+            self.claims.poll()
+        return Counter(key.step.value for key in self.in_flight.held)
+
+
+@pytest.fixture
+def worker() -> Worker:
+    return Worker()
+
+
+def test_grants_are_distributed_round_robin_over_steps(worker: Worker) -> None:
+    worker.want(Step.AUTHORIZE, 100)
+    worker.want(Step.CAPTURE, 100)
+    assert worker.poll(10) == {"authorize": 20, "capture": 20}
+
+
+def test_round_robin_skips_steps_without_jobs(worker: Worker) -> None:
+    worker.want(Step.AUTHORIZE, 100)
+    worker.want(Step.VOID, 2)
+    assert worker.poll(5) == {"authorize": 18, "void": 2}
+    assert worker.breakers.returned == 0
+
+
+def test_unused_grants_are_returned(worker: Worker) -> None:
+    worker.want(Step.CAPTURE, 1)
+    assert worker.poll(1) == {"capture": 1}
+    assert worker.breakers.returned == 3
+
+
+def test_claims_do_not_exceed_grants(worker: Worker) -> None:
+    worker.breakers.grants_per_request = 0
+    worker.want(Step.AUTHORIZE, 100)
+    worker.want(Step.LABEL, 1)
+    worker.poll(3)
+    assert set(worker.poll(30)) <= {"label"}
+
+
+def test_no_grants_are_taken_while_calls_are_queued(worker: Worker) -> None:
+    worker.want(Step.CAPTURE, 100)
+    worker.backlogged.add("payment")
+    assert worker.poll(5) == {}
+    worker.backlogged.clear()
+    assert worker.poll(1) == {"capture": 4}
+
+
+def test_claims_stop_at_the_job_limit_of_a_service(worker: Worker) -> None:
+    worker.want(Step.LABEL, 1)
+    worker.poll(1)
+    worker.job_limits["carrier"] = 10
+    worker.want(Step.LABEL, 100)
+    assert worker.poll(50) == {"label": 10}
+
+
+def test_stale_wakeup_is_acknowledged_and_job_stays_ready() -> None:
+    small, acks = Worker(in_flight=2), list[str]()
+    small.want(Step.LABEL, 10)
+    while small.claims._bulkhead().free > 0:
+        small.poll(1)
+    held = len(small.in_flight)
+    small.want(Step.RISK, 1)
+    small.claims.add_wakeup(WakeUp(["risk-000"], lambda: acks.append("acknowledged")))
+    small.poll(90)
+    assert acks == []
+    small.poll(20)
+    assert (acks, len(small.in_flight)) == (["acknowledged"], held)
+    assert [run.state for run in small.store.runs("risk-000")] == ["ready"]
+
+
+def test_wakeup_without_jobs_is_acknowledged_and_reported(worker: Worker) -> None:
+    callbacks = list[str]()
+    worker.want(Step.RISK, 1)
+    for order_id in ("risk-000", "unknown-order"):
+        wakeup = WakeUp(
+            [order_id], lambda: callbacks.append("acknowledged"), lambda order_id=order_id: callbacks.append(order_id)
+        )  # type: ignore[misc]
+        worker.claims.add_wakeup(wakeup)
+        worker.poll(1)
+    assert callbacks == ["acknowledged", "acknowledged", "unknown-order"]

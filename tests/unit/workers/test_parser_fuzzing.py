@@ -1,0 +1,82 @@
+"""Fuzz tests: file and message parsers either accept their input or raise a validation error."""
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from orderwright.application.ports.messaging import Inbound
+from orderwright.application.reconcile.stock import read_count
+from orderwright.application.settings.startup_settings import load
+from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, read_cancellations
+from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
+from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
+from orderwright.workers.intake.consumer import INTAKE_QUEUE, parse_message
+from tests.kit.corpus import VALID_ORDER
+
+MOVEMENT = {
+    "key": "A:auth:1",
+    "operation": "authorize",
+    "reference": "r",
+    "amount": 1,
+    "currency": "EUR",
+    "at": "2026-11-23T10:00:00Z",
+}
+EXPORT = "id,Amount,Currency,Status,Captured,Created (UTC)\nch_1,%s,eur,Paid,true,2026-07-02 15:04\n"
+Read = Callable[[Path], object]
+
+
+def export(path: Path) -> object:
+    return is_csv(path) and list(read_payments(path))
+
+
+def message(path: Path) -> object:
+    return parse_message(Inbound(queue=INTAKE_QUEUE, body=path.read_bytes())).parts
+
+
+PARSERS: dict[str, tuple[Read, str]] = {
+    "count": (read_count, "warehouse,sku,on_hand\nMAIN,CUP,12\nMAIN,POT,3.00\n"),
+    "cancellations": (read_cancellations, 'Order No;Line;Qty;Note\nA;1;2;"two\nlines"\nB;;;\n'),
+    "adjustments": (
+        lambda path: list(StockTable(path, "quantity", (REASON,), signed=True)),
+        'Title\nwarehouse,sku,qty,reason\nMAIN,CUP,-1,200\nMAIN,POT,"1,200.00",found\nTotal,,1199,\n',
+    ),
+    "export": (export, EXPORT % '"1,040.50"'),
+    "statement": (
+        lambda path: list(read_ledger_pages(path)),
+        f"{json.dumps(MOVEMENT)}\n{json.dumps({'movements': [MOVEMENT]})}\n",
+    ),
+    "message": (message, f"{json.dumps(VALID_ORDER)}\n{json.dumps([VALID_ORDER])}"),
+    "settings": (lambda path: load(environment={}, file=path), 'batch = 150\nwarehouses = "BERLIN:DE;LEEDS"\n'),
+}
+corruptions = st.tuples(
+    st.integers(0, 700),
+    st.integers(0, 9),
+    st.binary(max_size=9) | st.sampled_from([b"9" * 5_000, b'"', b",", b"\n", b"\0"]),
+)
+
+
+@pytest.mark.parametrize("name", PARSERS)
+@given(st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1252"]), st.lists(corruptions, max_size=3))
+def test_corrupted_document_is_parsed_or_rejected(
+    tmp_path_factory: pytest.TempPathFactory, name: str, encoding: str, edits: list[tuple[int, int, bytes]]
+) -> None:
+    read, text = PARSERS[name]
+    data = text.encode(encoding)
+    for offset, size, replacement in edits:
+        data = data[:offset] + replacement + data[offset + size :]
+    path = tmp_path_factory.getbasetemp() / name
+    path.write_bytes(data)
+    with suppress(CommandRefused, Misconfigured):
+        read(path)
+
+
+def test_oversized_amount_is_rejected(tmp_path: Path) -> None:
+    (tmp_path / "e.csv").write_text(EXPORT % ("9" * 5_000))
+    with pytest.raises(CommandRefused, match="Amount: must be an amount"):
+        export(tmp_path / "e.csv")
