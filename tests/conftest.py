@@ -21,7 +21,7 @@ import pytest
 from orderwright.entrypoints.process_tuning import tune_gc
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.servers.certificates import Certificates, find_openssl
-from tests.kit.servers.etcd import EtcdCluster, find_etcd
+from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
 from tests.kit.servers.pgbouncer import PgBouncer, find_pgbouncer
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_directory
 from tests.kit.servers.selection import Node, choose, new_rabbitmq, postgres_in
@@ -37,7 +37,6 @@ pytest_plugins = [
 ]
 
 REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
-REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"
 
 
 def pytest_configure() -> None:

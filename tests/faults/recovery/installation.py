@@ -34,11 +34,11 @@ from tests.kit.deployment.fake_providers import FakeProviders, fake_providers
 from tests.kit.deployment.load import Order
 from tests.kit.faults.postgres import Cluster
 from tests.kit.postgres.backups import GUIDE, execute, run_script
+from tests.kit.postgres.pg_upgrade import PASSWORD, pg_upgrade
 from tests.kit.program import ProcessResult
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
-from tests.system.postgres.test_backup_guide import PASSWORD, pg_upgrade
 
 ROLES = ("worker", "relay", "projector", "webhook-sender")
 LOGIN = b"the session token of an administrator"

@@ -10,7 +10,7 @@ from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
 from orderwright.domain.order import Service
 from orderwright.domain.process import Policy
-from tests.features.custom_steps.test_lifecycle import BERGEN, VIENNA
+from tests.features.custom_steps.addresses import BERGEN, VIENNA
 from tests.kit.examples import CUPS, POT
 from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.restorable_custom_steps import RestorableStepShop

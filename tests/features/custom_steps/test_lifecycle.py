@@ -8,12 +8,11 @@ import pytest
 from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
+from tests.features.custom_steps.addresses import BERGEN, VIENNA
 from tests.kit.shop.custom_steps import StepShop
 
 DONE, RUN, UNDO = StepResult.done(), "run o1:step:erp:1", "undo o1:step:erp:1"
 TWO_DAYS = timedelta(days=2)
-BERGEN = c.Address(name="Ada Lovelace", street="Bryggen 1", city="Bergen", postal_code="5003", country="NO")
-VIENNA = c.Address(name="Ada Lovelace", street="Graben 1", city="Wien", postal_code="1010", country="AT")
 
 
 @pytest.fixture

@@ -12,13 +12,9 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money
+from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
 from tests.kit.examples import CUPS, POT
 from tests.kit.shop.returns import ReturnsShop
-
-TOTAL = 4499
-BIG_POT = [c.Swap(line=2, sku="big-pot")]
-LID = [c.NewLine(sku="lid", quantity=1, amount=700)]
-TOKEN = "tok_second"
 
 
 @pytest.fixture
@@ -29,23 +25,6 @@ def shop():
         yield shop
         assert shop.violations() == []
         assert [job.last_error for job in shop.store.runs() if job.state == "dead"] == []
-
-
-def edit(shop, **changes):
-    return shop.do(c.EditOrder("o1", **changes))
-
-
-def pick_list(shop):
-    parcels = shop.view("o1").fulfillments.items()
-    return {
-        number: {units.sku: units.quantity for units in parcel.units} for number, parcel in parcels if parcel.picking
-    }
-
-
-def finish(shop):
-    """Ship everything, and return the order's outcome and the money that the gateway keeps."""
-    shop.ship()
-    return shop.view("o1").order.closed, sum(shop.amounts("captures")) - sum(shop.amounts("refunds"))
 
 
 def test_a_swap_keeps_the_price_and_travels_in_the_same_parcel_with_a_new_label(shop):

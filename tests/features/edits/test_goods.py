@@ -1,5 +1,6 @@
 """What an edit does to parcels, stock and custom steps. `o1` has 3 cups (EUR 10) and a pot (EUR 30)."""
 
+import json
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from datetime import timedelta
@@ -14,6 +15,7 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.intake.accept import AlreadyKnown, Intake
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.shipping.pick_list import reason_not_to_ship
+from orderwright.application.submission import parse_order
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, Service, ShippingPolicy
 from orderwright.domain.personal import Person
@@ -21,8 +23,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
-from tests.faults.simulation.users import submission
-from tests.features.edits.test_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
+from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
 from tests.kit.examples import CUPS, OSLO, POT, eur
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
 from tests.kit.shop.custom_steps import StepShop
@@ -395,7 +396,17 @@ def test_goods_cannot_be_added_once_a_shipment_rules_out_repeating_a_step(open_s
 
 
 def test_the_original_order_is_still_a_duplicate_and_visible_in_the_history(shop):
-    order, intake = submission(seed=1, number=1), Intake(shop.store, lambda _: None, key_store=shop.world.key_store)
+    document = {
+        "order_id": "o1",
+        "currency": "EUR",
+        "lines": [{"sku": "cup", "quantity": 1, "amount": 999}],
+        "shipping": 499,
+        "total": 1498,
+        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Oslo", "country": "NO"},
+        "payment": {"token": "tok_1"},
+    }
+    order = parse_order(json.dumps(document).encode())
+    intake = Intake(shop.store, lambda _: None, key_store=shop.world.key_store)
     intake.accept([order])
     original, position = shop.view("o1").order.placed, shop.store.head()
     edit(shop, **ADD_LID)

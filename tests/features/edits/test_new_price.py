@@ -9,7 +9,7 @@ from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
 from orderwright.domain.order import Service
 from orderwright.domain.process.custom_steps import progress
-from tests.features.edits.test_edits import BIG_POT, TOTAL, edit, finish, pick_list
+from tests.kit.example_edits import BIG_POT, TOTAL, edit, finish, pick_list
 from tests.kit.shop.custom_steps import StepShop
 
 

@@ -22,8 +22,8 @@ from orderwright.domain.process.core.events import StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.ordinals import Email, Template, parse_email
 from orderwright.domain.process.orders.notifications import begin_notify
+from tests.kit.emails import render
 from tests.kit.shop.returns import ReturnsShop
-from tests.unit.infrastructure.gateways.mail.test_rendering import render
 
 SWAP = [c.Swap(line=2, sku="big/pot", name="Big pot")]
 LID = [c.NewLine(sku="lid", quantity=1, amount=700, line_id="L9")]

@@ -20,7 +20,7 @@ from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.process.stock import allocation
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
-from tests.features.edits.test_edits import TOKEN, edit, finish, pick_list
+from tests.kit.example_edits import TOKEN, edit, finish, pick_list
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
 from tests.kit.shop.bundles import CUP, SET, SHIPPING, BundleShop, sets, submission
 from tests.kit.shop.returns import WAREHOUSES

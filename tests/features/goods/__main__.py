@@ -11,7 +11,6 @@ from contextlib import closing
 
 import structlog
 
-from tests.faults.simulation.trace import print_line
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 
 
@@ -25,7 +24,7 @@ def main():
     if options.seed is None:
         return _run_seeds(range(options.first, options.first + options.seeds), options.jobs)
     violations, _, log = _run(options.seed)
-    print_line("\n".join([*log, "", *(violations or ["passed"])]))
+    print("\n".join([*log, "", *(violations or ["passed"])]))
     return 1 if violations else 0
 
 
@@ -37,10 +36,10 @@ def _run_seeds(seeds, jobs):
             effects.update(counts)
             if violations:
                 failed += 1
-                print_line(f"seed {seed}: {violations[0]}")
+                print(f"seed {seed}: {violations[0]}")
                 sys.stdout.flush()
-    print_line("Took effect: " + ", ".join(f"{name} {count}" for name, count in sorted(effects.items())))
-    print_line(f"{len(seeds) - failed} seeds passed, {failed} failed")
+    print("Took effect: " + ", ".join(f"{name} {count}" for name, count in sorted(effects.items())))
+    print(f"{len(seeds) - failed} seeds passed, {failed} failed")
     return 1 if failed else 0
 
 

@@ -10,7 +10,7 @@ from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.core.actions import Condition
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
-from tests.features.recovery.test_simulator import confirm
+from tests.features.recovery.dead_letters import confirm
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.shop.restorable import STRIPE
 

@@ -4,20 +4,16 @@ from dataclasses import replace
 from datetime import timedelta
 
 import pytest
-from msgspec import structs
 
 from orderwright import commands as c
 from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.engine.append_requests import build_append_request
-from orderwright.application.engine.order_runner import LoadedOrder
-from orderwright.application.ports.store import Meta
-from orderwright.domain import process
 from orderwright.domain.errors import CommandRefused, Unavailable
 from orderwright.domain.order import HoldReason, Service, SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
+from tests.features.recovery.dead_letters import confirm
 from tests.kit.examples import CUPS, POT, eur
 from tests.kit.shop.restorable import FOREVER_S, STRIPE
 
@@ -26,20 +22,6 @@ ONE_ORDER = {"authorizations": 1, "captures": 1, "labels": 1, "scans": 1}
 
 def cause(shop, order_id="o1"):
     return hold_cause(shop.view(order_id), HoldReason.RECOVERY)
-
-
-def confirm(shop, job):
-    """Retry a dead letter, as `dlq retry` does."""
-    key = next(run.key for run in shop.store.runs() if str(run.key) == job)
-    event = process.StepRetried(
-        step=key.step, part=key.part, ordinal=key.ordinal, by="test", note="", at=shop.clock.now
-    )
-    stream, before = process.process_stream(key.order_id), LoadedOrder.of(shop.view(key.order_id), shop.policy)
-    after = LoadedOrder.of(process.extend(before.view, stream, [event]), shop.policy)
-    request = build_append_request(before, after, [(stream, event)], Meta(command_id=f"retry:{job}"), {})
-    shop.store.append([structs.replace(request, dropped=[key])])
-    shop.store.enqueue_missing(after.desired_jobs.values())
-    shop.work()
 
 
 def test_an_order_that_was_open_in_the_backup_is_not_charged_or_shipped_again(open_shop, restore):

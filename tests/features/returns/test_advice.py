@@ -14,8 +14,8 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import Condition
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.values import by_line
-from tests.features.edits.test_edits import TOKEN
 from tests.kit.clerk import Clerk, Facts
+from tests.kit.example_edits import TOKEN
 from tests.kit.shop.returns import ReturnsShop
 
 

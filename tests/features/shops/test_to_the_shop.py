@@ -8,11 +8,8 @@ import pytest
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.commands import CreateReturn, HoldOrder, ReceiveReturn, SettleReturn, ShipParcel
 from orderwright.domain.errors import BreakerOpen, CommandRefused, Transient
+from tests.kit.servers.fake_shop import is_report
 from tests.kit.shop.connected import STAFF
-
-
-def is_report(request):
-    return (request.method == "POST" and "/notes" in request.target) or b"fulfillmentCreate" in request.body
 
 
 @pytest.mark.parametrize("emails", ["shop", "orderwright"])

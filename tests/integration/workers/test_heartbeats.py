@@ -1,31 +1,18 @@
 """Tests of the liveness and readiness heartbeats of each type of background process, including during outages."""
 
-import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from typing import Any, Protocol
+from collections.abc import Callable
+from typing import Any
 
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer
 from orderwright.workers.intake.consumer import IntakeConsumer
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.relay import Relay
+from tests.integration.workers.running_role import running
 from tests.kit.intake_fakes import FakeDeadLetters
 from tests.kit.shop.shop import Shop
 from tests.kit.waiting import await_that
-
-
-class RecordingHeartbeat:
-    def __init__(self) -> None:
-        self.beats: list[tuple[bool, float | None]] = []
-
-    def beat(self, *, reached: bool, at: float | None = None) -> None:
-        self.beats.append((reached, at))
-
-    def last(self) -> bool | None:
-        return self.beats[-1][0] if self.beats else None
 
 
 class UnavailableStore:
@@ -56,24 +43,6 @@ class FakeConsumer:
 
     def stop(self, timeout_s: float) -> bool:
         return True
-
-
-class Role(Protocol):
-    def run(self) -> object: ...
-
-    def stop(self) -> None: ...
-
-
-@contextmanager
-def running(make: Callable[[HeartbeatPort], Role]) -> Iterator[RecordingHeartbeat]:
-    recorded = RecordingHeartbeat()
-    role = make(recorded)
-    thread = threading.Thread(target=role.run, daemon=True)
-    thread.start()
-    yield recorded
-    role.stop()
-    thread.join(30)
-    assert not thread.is_alive()
 
 
 def test_worker_is_ready_while_lease_is_valid(shop: Shop[Any, Any]) -> None:

@@ -313,3 +313,6 @@ class EtcdCluster:
     def _kill_all(self) -> None:
         for member in self.members:
             member.kill()
+
+
+REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"

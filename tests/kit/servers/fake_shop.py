@@ -168,3 +168,7 @@ def _handler(shop: FakeShop) -> type[BaseHTTPRequestHandler]:
         do_POST = do_PUT = do_DELETE = do_GET  # noqa: N815
 
     return Handler
+
+
+def is_report(request):
+    return (request.method == "POST" and "/notes" in request.target) or b"fulfillmentCreate" in request.body

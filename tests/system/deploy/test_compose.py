@@ -4,24 +4,20 @@ import importlib.util
 import re
 import secrets
 import subprocess
-from collections.abc import Iterable
 from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
 import psycopg
 import pytest
-import yaml
-from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
 from orderwright.application.settings.startup_settings import Settings, load
 from orderwright.entrypoints.bootstrap.privacy import ERASURE_LOG_FILE
 from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting
+from tests.system.deploy.services import COMPOSE, SERVICES, drop_roles
 
-COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
-SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
 PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
 OPTIONAL_ROLES = {"api", "dashboard", "webhooks", "customer", "alerts"}
 ROLES = {"worker", "relay", "projector", "intake", "keeper", "webhook-sender", "shop-sync", *OPTIONAL_ROLES}
@@ -189,13 +185,6 @@ def write_url(directory: Path, url: str) -> None:
 def may_add_events(url: str) -> bool:
     with psycopg.connect(url) as connection:
         return connection.execute("SELECT has_table_privilege('events', 'INSERT')").fetchone() == (True,)
-
-
-def drop_roles(database: str, names: Iterable[str]) -> None:
-    with psycopg.connect(database, autocommit=True) as connection:
-        for name in names:
-            for statement in ("DROP OWNED BY {} CASCADE", "DROP ROLE {}"):
-                connection.execute(sql.SQL(statement).format(sql.Identifier(name)))
 
 
 def test_image_has_a_numeric_user_health_check_and_pinned_dependencies() -> None:

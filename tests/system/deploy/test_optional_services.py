@@ -18,23 +18,13 @@ from tests.kit.program import Program
 from tests.kit.servers.smtp import smtp_server
 from tests.kit.servers.stripe import signed
 from tests.kit.waiting import await_that
-from tests.system.deploy.manifests import base, containers
-from tests.system.deploy.test_compose import SERVICES, drop_roles
+from tests.system.deploy.services import SERVICES, Definition, drop_roles, kubernetes
 
 pytestmark = pytest.mark.slow
-
-Definition = tuple[list[str], dict[str, str]]
 
 
 def compose(name: str) -> Definition:
     return SERVICES[name].get("command", []), SERVICES[name]["environment"]
-
-
-def kubernetes(name: str) -> Definition:
-    found = {(item["kind"], item["metadata"]["name"]): item for item in base()}
-    *_, container = containers(found["StatefulSet" if name == "cli" else "Deployment", f"orderwright-{name}"])
-    variables = {variable["name"]: variable["value"] for variable in container["env"]}
-    return container.get("args", []), found["ConfigMap", "orderwright"]["data"] | variables
 
 
 @pytest.fixture

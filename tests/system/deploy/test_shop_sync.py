@@ -15,8 +15,7 @@ from orderwright.infrastructure.postgres import grants
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
-from tests.system.deploy.test_compose import drop_roles
-from tests.system.deploy.test_optional_services import kubernetes
+from tests.system.deploy.services import drop_roles, kubernetes
 
 pytestmark = pytest.mark.slow
 

@@ -9,14 +9,8 @@ import typer.main
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.docs.page import FENCE, Page
 from tests.kit.paths import ROOT
+from tests.system.docs.pages import PAGES
 
-GENERATED = {"docs/reference/cli.md", "docs/reference/python-api.md"}
-PAGES = {
-    name: Page(name)
-    for pattern in ("README.md", "docs/**/*.md", "examples/*/README.md")
-    for path in sorted(ROOT.glob(pattern))
-    if (name := str(path.relative_to(ROOT))) not in GENERATED
-}
 EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 
 # For each page: its number of executable blocks, and the files in `tests` that run them.

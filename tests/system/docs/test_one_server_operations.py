@@ -7,8 +7,7 @@ import pytest
 from tests.kit.docs.page import Page
 from tests.kit.program import order_line
 from tests.kit.waiting import await_that
-from tests.system.deploy.sandbox import Sandbox, unavailable_reason
-from tests.system.deploy.test_one_server import (
+from tests.system.deploy.one_server import (
     GUIDE,
     ORDERWRIGHT,
     await_closed_orders,
@@ -17,6 +16,7 @@ from tests.system.deploy.test_one_server import (
     run_section,
     submit,
 )
+from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 
 UPGRADE = Page("docs/operations/upgrade.md")
 MONITORING = Page("docs/operations/monitoring.md")

@@ -12,7 +12,7 @@ from tests.kit.docs.page import Page
 from tests.kit.node.tools import install_node_tools
 from tests.kit.paths import ROOT
 from tests.kit.web.api_server import api_server
-from tests.system.docs.test_manual_is_tested import PAGES
+from tests.system.docs.pages import PAGES
 
 pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("node")]
 

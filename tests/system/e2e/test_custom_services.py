@@ -18,7 +18,7 @@ from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.simulator import Simulator
 from tests.kit.servers.smtp import smtp_server as postbox
 from tests.kit.waiting import await_that
-from tests.system.e2e.test_corrections import order, place, receive
+from tests.system.e2e.order_commands import order, place, receive
 
 pytestmark = pytest.mark.e2e
 

@@ -16,8 +16,8 @@ from psycopg.types.json import Jsonb
 
 from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.encryption.person_key import OVERHEAD
-from tests.integration.infrastructure.messaging.test_pgmq_broker import malformed_rows
 from tests.kit.corpus.messages import ORDERS, RISK, MessageCase, messages
+from tests.kit.corpus.pgmq_rows import malformed_rows
 from tests.kit.program import BackgroundProcess, Program, order_line
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.waiting import await_that

@@ -7,7 +7,7 @@ import pytest
 from tests.kit.program import Program
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-from tests.system.e2e.test_corrections import order, place, receive
+from tests.system.e2e.order_commands import order, place, receive
 
 pytestmark = pytest.mark.e2e
 

@@ -10,10 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conftest import REQUIRE_ETCD
 from tests.kit.program import Program
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
-from tests.kit.servers.etcd import EtcdCluster, find_etcd
+from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
 from tests.kit.waiting import await_that
 
 pytestmark = pytest.mark.e2e

@@ -4,21 +4,14 @@ The server has two installations, one in the schema `public` and one in another 
 """
 
 import shutil
-import tempfile
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import pytest
-from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.infrastructure.embedded import EmbeddedPostgres
-from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
-from orderwright.infrastructure.embedded.os_account import choose_account
+from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.postgres import migrate
 from tests.kit.postgres.backups import GUIDE, as_server_account, contents, count_events, execute, run, run_script, shop
+from tests.kit.postgres.pg_upgrade import SCHEMAS, Server, pg_upgrade, running
 from tests.kit.program import Program, order_file
 from tests.kit.servers.selection import local_postgres
 from tests.kit.servers.simulator import Simulator
@@ -27,51 +20,8 @@ from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup-guide")]
 
-SCHEMAS = ("public", "orderwright")
-ROLES = ("ow_owner", "ow_writer", "ow_projector", "ow_broker")
-PASSWORD = "for-tests"
 GRANTS = "migrate grants --writer ow_writer --projector ow_projector --broker ow_broker"
 DEAD_LETTER = "INSERT INTO dead_letters (kind, reason) VALUES ('message', 'Poison: order A-9 is invalid')"
-
-
-@dataclass(frozen=True)
-class Server:
-    directory: Path
-    dsn: str
-
-    def url(self, schema: str, role: str = "ow_owner") -> str:
-        """Return the URL of the installation in this schema, whose database is named after it."""
-        options = f"-csearch_path={schema}"
-        return make_conninfo(self.dsn, dbname=f"in_{schema}", user=role, password=PASSWORD, options=options)
-
-    def broker_url(self, schema: str) -> str:
-        return f"pgmq://ow_broker:{PASSWORD}@127.0.0.1:{conninfo_to_dict(self.dsn)['port']}/in_{schema}"
-
-    def create_roles_and_databases(self) -> None:
-        for role in ROLES:
-            execute(self.dsn, f"CREATE ROLE {role} LOGIN PASSWORD '{PASSWORD}'")
-        execute(self.dsn, "GRANT ow_broker TO ow_owner")
-        for schema in SCHEMAS:
-            execute(self.dsn, f"CREATE DATABASE in_{schema} OWNER ow_owner")
-
-    def contents_of(self, schema: str) -> dict[str, list[Any]]:
-        return contents(make_conninfo(self.dsn, dbname=f"in_{schema}"))
-
-    def contents(self) -> list[dict[str, list[Any]]]:
-        return [self.contents_of(schema) for schema in SCHEMAS]
-
-
-@contextmanager
-def running(directory: Path, binaries: Binaries | None = None, **settings: str) -> Iterator[Server]:
-    """Start a server, and wait for the end of any recovery. All servers have the same superuser password."""
-    if choose_account(directory / "data").owner is not None:
-        pytest.skip("needs user namespaces, or an ordinary user")
-    directory.mkdir(exist_ok=True)
-    (directory / "password").write_text(PASSWORD)
-    settings["full_page_writes"] = "on"  # for base backups
-    with EmbeddedPostgres(directory, listen_tcp=True, durable=False, settings=settings, binaries=binaries) as address:
-        await_that(lambda: execute(address.dsn, "SELECT pg_is_in_recovery()") == [(False,)], within_s=60)
-        yield Server(directory, address.dsn)
 
 
 def ship(server: Server, schema: str, directory: Path, simulator: Simulator, *, orders: int) -> None:
@@ -173,28 +123,6 @@ def test_a_base_backup_is_restored_on_a_new_timeline(
         assert new.contents() == expected
         assert execute(new.url("orderwright"), "SELECT timeline FROM this_history()") == [(2,)]
         assert_usable(new, "orderwright", tmp_path, simulator)
-
-
-def pg_upgrade(old: Path, old_binaries: Binaries, new: Path) -> None:
-    """Upgrade a stopped server to the embedded version."""
-    binaries = find_binaries()
-    with running(new, binaries) as server:
-        execute(make_conninfo(server.dsn, dbname="postgres"), "DROP DATABASE orderwright")
-    script = GUIDE.shell_blocks_under("Major version upgrade")[1].strip()
-    if old_binaries.major < 18 <= binaries.major:
-        script = f'pg_checksums --disable --no-sync "$NEW_DATA"\n{script}'
-    with tempfile.TemporaryDirectory() as sockets:
-        run_script(
-            as_server_account(f"{script} --no-sync", new / "data"),
-            new,
-            OLD_BIN=str(old_binaries.directory),
-            NEW_BIN=str(binaries.directory),
-            OLD_DATA=str(old / "data"),
-            NEW_DATA=str(new / "data"),
-            PGUSER="postgres",
-            PGPASSWORD=PASSWORD,
-            PGSOCKETDIR=sockets,
-        )
 
 
 @pytest.mark.parametrize("start", ["same-version", pytest.param("system-version", marks=pytest.mark.night)])

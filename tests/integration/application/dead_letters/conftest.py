@@ -2,52 +2,15 @@
 
 import hashlib
 import random
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
 
 import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.action_types import Operator
-from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.application.dead_letters.message_actions import MessageRetrier
-from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, RejectedMessage
-from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.domain.errors import BrokerUnavailable, CommandRefused
-from tests.kit.postgres.stores import make_dead_letter_store, make_key_store
-from tests.kit.shop.shop import WAREHOUSES, PostgresShop
-
-ADA = Operator(by="ada", reason="the gateway is back")
-
-
-@dataclass
-class FakePublisher:
-    """Records published messages, or simulates a broker outage."""
-
-    sent: list[Outbound] = field(default_factory=list)
-    unavailable: bool = False
-
-    def publish(self, messages: Sequence[Outbound]) -> None:
-        if self.unavailable:
-            raise BrokerUnavailable("unavailable")
-        self.sent += messages
-
-    def depth(self, queue: str) -> int | None:
-        return None
-
-    def drop(self, queue: str) -> None: ...
-
-    def delete_abandoned_queues(self) -> int:
-        return 0
-
-    def close(self) -> None: ...
-
-
-def validate(inbound: Inbound) -> str:
-    """Accept any message that looks like a JSON object."""
-    if not inbound.body.startswith(b"{") or inbound.content_type != "application/json":
-        raise CommandRefused("is not an object")
-    return "would be accepted"
+from orderwright.application.ports.dead_letters import DeadLetterStore, RejectedMessage
+from tests.integration.application.dead_letters.manager import FakePublisher, make_manager
+from tests.kit.postgres.stores import make_dead_letter_store
+from tests.kit.shop.shop import PostgresShop
 
 
 @pytest.fixture
@@ -63,20 +26,6 @@ def dead_letters(shop: PostgresShop) -> DeadLetterStore:
 @pytest.fixture
 def manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
     return make_manager(shop, dead_letters, publisher)
-
-
-def make_manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
-    messages = MessageRetrier(queues={"ow_orders", "ow_risk"}, validator=validate)
-    return DeadLetterManager(
-        store=shop.store,
-        dead_letters=dead_letters,
-        publisher=publisher,
-        send_wakeups=shop.send_wakeups,
-        policy=shop.policy,
-        warehouses=WAREHOUSES,
-        messages=messages,
-        encrypt_note=make_key_store(shop.store).encrypt_note,
-    )
 
 
 @pytest.fixture
@@ -97,9 +46,3 @@ def store_message(dead_letters: DeadLetterStore) -> Callable[..., int]:
         return dead_letters.add(RejectedMessage(**values))  # type: ignore[arg-type]
 
     return store_message
-
-
-def find_one(manager: DeadLetterManager, text: str = "") -> DeadLetterRecord:
-    """Return the single dead letter that matches the filter."""
-    [dead_letter] = manager.page(parse_filter(text, now=manager.store.now()))
-    return dead_letter

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome, Redrive, parse_filter
 from orderwright.application.ports.dead_letters import DeadLetterStore, Filter
-from tests.integration.application.dead_letters.conftest import ADA
+from tests.integration.application.dead_letters.manager import ADA
 
 
 class FakeClock:

@@ -9,8 +9,7 @@ from orderwright.application.engine.job_queue_repair import audit
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from tests.integration.application.dead_letters.conftest import ADA, find_one
-from tests.integration.application.dead_letters.test_failed_job_actions import dead_order
+from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one
 from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.shop.shop import PostgresShop, drive
 

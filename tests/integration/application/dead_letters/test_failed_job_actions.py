@@ -10,20 +10,8 @@ from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried
-from tests.integration.application.dead_letters.conftest import ADA, find_one
+from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one
 from tests.kit.shop.shop import PostgresShop, drive
-
-
-def dead_order(shop: PostgresShop, request: type = outside.AssessRisk, error: Exception | None = None) -> None:
-    """Place an order and fail this request until its run becomes a dead letter."""
-    shop.receive("cup")
-    shop.receive("pot")
-    shop.place("o1")
-    worker = shop.worker()
-    shop.world.faults[request] = [error or Poison("nonsense")] * 9
-    shop.wake(worker, "o1")
-    drive(shop, lambda: bool(shop.store.dead_letters()))
-    shop.world.faults[request] = []
 
 
 def events(shop: PostgresShop, kind: type) -> list[tuple[str, str, str]]:

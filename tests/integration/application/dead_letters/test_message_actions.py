@@ -10,7 +10,7 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused
 from orderwright.domain.streams import dead_letter_stream
-from tests.integration.application.dead_letters.conftest import ADA, FakePublisher, make_manager
+from tests.integration.application.dead_letters.manager import ADA, FakePublisher, make_manager
 from tests.kit.postgres.stores import make_dead_letter_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
 from tests.kit.shop.shop import PostgresShop, RecordingGateway, Shop

@@ -9,7 +9,6 @@ from orderwright import CustomStep, StepResult
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
-from tests.integration.application.privacy.conftest import site  # noqa: F401 - a fixture
 from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
 from tests.kit.shop.shop import RecordingGateway, Shop, drive
@@ -29,7 +28,7 @@ STEPS = {
 
 
 @pytest.mark.slow
-def test_step_data_is_encrypted_exported_and_erased(site):  # noqa: F811
+def test_step_data_is_encrypted_exported_and_erased(site):
     site.submit(site.order("A", "Ada Lovelace", customer_id="c1"))
     with closing(FaultyPostgres(site.database)) as store, closing(Shop(store, RecordingGateway())) as shop:
         gateways = replace(shop.world.services.gateways(), custom_steps=CustomStepCaller(STEPS))

@@ -18,18 +18,12 @@ from orderwright.infrastructure.postgres.projections import PostgresRebuild, ver
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.infrastructure.postgres.unencrypted_events import UnencryptedEvents
 from orderwright.infrastructure.serialization import codec
+from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEMA_1
 from tests.kit.contracts.dead_letters import message
 from tests.kit.event_histories import HistoryGenerator, store_events
 from tests.kit.postgres.projections import catch_up
 from tests.kit.postgres.stores import make_dead_letter_store, make_key_store
 
-DOWNGRADE_TO_SCHEMA_1 = """
-UPDATE events SET schema = 1, data = CASE type WHEN 'OrderPlaced'
-    THEN data - '{customer, person, country}'::text[] || jsonb_build_object(
-        'customer_id', data -> 'customer', 'ship_to', (data #>> '{person,text}')::jsonb -> 'ship_to',
-        'note', 'ring twice')
-    ELSE data END
-"""
 PERSONAL = "SELECT data::text FROM events WHERE type = 'OrderPlaced' OR data ? 'note'"
 
 

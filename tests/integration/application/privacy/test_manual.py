@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from psycopg.conninfo import make_conninfo
 
-from tests.integration.application.privacy.test_encrypt_legacy_data import DOWNGRADE_TO_SCHEMA_1
+from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEMA_1
 from tests.kit.docs.page import Page
 
 pytestmark = pytest.mark.slow

@@ -13,37 +13,12 @@ from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.outside import BuyLabel
-from orderwright.domain.personal import CustomerIdentity, Person
-from orderwright.domain.process import Policy
-from orderwright.domain.values import Address
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from tests.kit.examples import an_order
+from tests.kit.fixtures.labels import NAME, buy
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
-
-NAME = "Test <Customer> & Söhne"
-PERSON = Person(ship_to=Address(name=NAME, street="1 Test Street", city="Berlin", country="DE"), customer_id="c1")
-
-
-@pytest.fixture
-def labels(shop):
-    keys, files = EnvelopeKeyStore(shop.store.person_keys, MasterKeys([])), shop.store.label_files(90)
-    shop.world._outside = DecryptingGateway(shop.world.services.gateways(), keys, files)
-    shop.world.services.behave(sample_labels=True)
-    shop.worker(policy=Policy(sender="person"))
-    shop.receive()
-    shop.receive("pot")
-    [key] = keys.get_or_create_keys([CustomerIdentity(customer_id="c1")])
-    placed = replace(an_order(), customer=key.owner, person=key.encrypt_person(PERSON))
-    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
-    return LabelDocuments(shop.store, files, keys)
-
-
-def buy(shop):
-    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
+from tests.kit.shop.shop import drive
 
 
 def text_of(document):

@@ -25,7 +25,7 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.entrypoints.bootstrap import Runtime, shops
 from orderwright.entrypoints.bootstrap.testing import REQUIRED_SETTINGS
 from orderwright.imports import from_woocommerce
-from tests.features.shops.test_to_the_shop import is_report
+from tests.kit.servers.fake_shop import is_report
 from tests.kit.shop.connected import STAFF
 
 woo = pytest.mark.parametrize("platform", ["woocommerce"])

@@ -10,10 +10,10 @@ import psycopg
 import pytest
 import urllib3
 
-from tests.features.shops.test_to_the_shop import is_report
 from tests.kit.docs.page import Page, run
 from tests.kit.fixtures.shops import FAKES
 from tests.kit.program import Program
+from tests.kit.servers.fake_shop import is_report
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 

@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli import READ_COMMANDS
 from orderwright.entrypoints.cli.app import app_for
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres import migrate
-from tests.unit.entrypoints.cli.test_help import COMMAND
+from tests.kit.cli_command import COMMAND
 
 UNUSED = (
     "kombu",

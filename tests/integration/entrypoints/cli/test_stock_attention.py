@@ -18,7 +18,6 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from tests.integration.entrypoints.cli.test_attention import operator as operator  # noqa: PLC0414 - a fixture
 from tests.kit.examples import CUPS
 from tests.kit.shop.bundles import submission
 from tests.kit.shop.shop import drive

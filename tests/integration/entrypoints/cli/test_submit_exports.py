@@ -6,7 +6,7 @@ from importlib.resources import files
 import pytest
 
 from orderwright import Client
-from tests.integration.entrypoints.cli.test_attention import operator as cli  # noqa: F401 - a fixture
+from tests.integration.entrypoints.cli.shop_operator import operator as cli  # noqa: F401 - a fixture
 from tests.kit.corpus import VALID_ORDER
 from tests.kit.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
 from tests.kit.paths import ROOT

@@ -1,7 +1,5 @@
 """The needs-attention list has a stock check if a transfer may have booked units twice."""
 
-from tests.integration.entrypoints.cli.test_attention import operator as operator  # noqa: PLC0414 - a fixture
-
 
 def test_a_transfer_with_a_surplus_is_listed_until_its_origin_is_counted(operator, monkeypatch):
     monkeypatch.setenv("ORDERWRIGHT_WAREHOUSES", '[{"id": "north"}, {"id": "south"}]')

@@ -12,7 +12,7 @@ import pytest
 from orderwright import Client, Misconfigured, PermissionDenied
 from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.embedded.shared_server import embedded_server
-from tests.integration.entrypoints.client.test_client_contract import FORKING_PROGRAM
+from tests.integration.entrypoints.client.forking_program import FORKING_PROGRAM
 from tests.kit.corpus import document
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 

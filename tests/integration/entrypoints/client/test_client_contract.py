@@ -33,27 +33,14 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.events import HoldPlaced
 from orderwright.models import BundleComponent
-from tests.integration.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
 from tests.integration.entrypoints.client.blocking_client import blocking_client
-from tests.integration.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
-from tests.integration.entrypoints.web.dashboard.test_store_pickup import submit as submit_pickup
+from tests.integration.entrypoints.client.forking_program import FORKING_PROGRAM
 from tests.kit.corpus import document
+from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
 from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.dead_letters import create_dead_letters
 from tests.kit.shop.shop import drive
-
-FORKING_PROGRAM = """
-import json, os, sys
-from orderwright import Client
-
-target, order = json.loads(sys.argv[1])
-with Client.connect(**target) as client:
-    client.submit(order | {"order_id": "parent"})
-    if os.fork() == 0:
-        client.submit(order | {"order_id": "child"})
-        sys.exit()
-    assert os.wait()[1] == 0
-    assert client.get_order("child").status == "placed"
-"""
+from tests.kit.shop.store_pickup import submit as submit_pickup
 
 
 @pytest.fixture(params=[Client.connect, blocking_client], ids=["sync", "async"])

@@ -1,20 +1,14 @@
 """Fixtures for clients of the shared etcd cluster, with a unique key prefix per test."""
 
 from collections.abc import Iterator
-from typing import Protocol
 from uuid import uuid4
 
 import pytest
 
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import build_config
+from tests.integration.infrastructure.etcd.clients import Connect
 from tests.kit.servers.etcd import EtcdCluster
-
-
-class Connect(Protocol):
-    """Create a client for the whole cluster, or for the members in `url`."""
-
-    def __call__(self, *, url: str = ..., deadline_s: float = ...) -> Etcd: ...
 
 
 @pytest.fixture

@@ -18,11 +18,10 @@ from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import Endpoint, EtcdConfig, build_config, parse_url
 from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
-from tests.conftest import REQUIRE_ETCD
-from tests.integration.infrastructure.etcd.conftest import Connect
+from tests.integration.infrastructure.etcd.clients import Connect
 from tests.kit.paths import ROOT
 from tests.kit.servers.certificates import find_openssl
-from tests.kit.servers.etcd import EtcdCluster, find_etcd
+from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
 from tests.kit.servers.ports import reserve_port
 
 

@@ -18,8 +18,8 @@ from orderwright.application.ports.leases import LeaseLost
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
-from tests.integration.infrastructure.etcd.conftest import Connect
-from tests.integration.infrastructure.etcd.test_settings_faults import FAULTS, OUTAGE_S, report
+from tests.integration.infrastructure.etcd.clients import Connect
+from tests.integration.infrastructure.etcd.member_faults import FAULTS, OUTAGE_S, report
 from tests.kit.faults import signals
 from tests.kit.faults.proxy import Proxy
 from tests.kit.lease_holder import NAME, prepare

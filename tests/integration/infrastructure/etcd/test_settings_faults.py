@@ -1,9 +1,7 @@
 """Tests that settings in etcd stay linearizable when members are killed, frozen or partitioned."""
 
-import sys
 import threading
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -16,19 +14,13 @@ import pytest
 from orderwright.application.ports.settings_store import SettingsStore, StaleVersion
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
-from tests.integration.infrastructure.etcd.conftest import Connect
+from tests.integration.infrastructure.etcd.clients import Connect
+from tests.integration.infrastructure.etcd.member_faults import FAULTS, OUTAGE_S, report
 from tests.kit.checker.settings import settings_violations
 from tests.kit.contracts.settings import put
 from tests.kit.contracts.settings_recorder import RecordingSettingsStore
-from tests.kit.servers.etcd import EtcdCluster, EtcdMember
+from tests.kit.servers.etcd import EtcdCluster
 from tests.kit.waiting import comes_true
-
-OUTAGE_S = 15.0
-FAULTS: dict[str, Callable[[EtcdMember], None]] = {
-    "killed": EtcdMember.kill,
-    "frozen": EtcdMember.freeze,
-    "cut off": EtcdMember.cut_off,
-}
 
 
 class Workload:
@@ -131,10 +123,6 @@ def test_partitioned_member_serves_no_stale_reads(etcd: EtcdCluster, connect: Co
         isolated_store.change(newer.version - 1, {}, who="cli:ada", why="why", request=uuid4().hex)
     isolated.heal()
     assert eventually_reads(isolated_store, newer.version)
-
-
-def report(message: str) -> None:
-    sys.stdout.write(f"{message}\n")
 
 
 def eventually_reads(store: SettingsStore, version: int) -> bool:

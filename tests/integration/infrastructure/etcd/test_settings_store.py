@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.ports.settings_store import Revision
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
-from tests.integration.infrastructure.etcd.conftest import Connect
+from tests.integration.infrastructure.etcd.clients import Connect
 from tests.kit.contracts import settings as contract
 from tests.kit.contracts.settings import put
 from tests.kit.contracts.settings_state_machine import run_settings_machine

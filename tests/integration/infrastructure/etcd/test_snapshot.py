@@ -16,11 +16,10 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
-from tests.conftest import REQUIRE_ETCD
-from tests.integration.infrastructure.etcd.conftest import Connect
+from tests.integration.infrastructure.etcd.clients import Connect
 from tests.kit.contracts.leases import TTL, acquire
 from tests.kit.contracts.settings import put
-from tests.kit.servers.etcd import EtcdCluster, find_etcdctl
+from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcdctl
 from tests.kit.waiting import await_that
 
 TIMEOUT_S = 30.0

@@ -12,25 +12,16 @@ import pytest
 from orderwright.application.ports.leases import Grant
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
+from tests.integration.infrastructure.postgres.lease_aging import age
 from tests.kit.contracts import leases
 from tests.kit.contracts.leases import TTL, FencedWrite
 from tests.kit.contracts.leases import acquire as take
 from tests.kit.contracts.store_helpers import Advance
 from tests.kit.waiting import await_that
 
-AGE = (
-    "UPDATE leases SET expires_at = expires_at - %(time)s, since = since - %(time)s",
-    "UPDATE holders SET expires_at = expires_at - %(time)s",
-)
 LIVENESS_SESSIONS = (
     "SELECT pid FROM pg_stat_activity WHERE application_name = 'orderwright beacon' AND datname = current_database()"
 )
-
-
-def age(dsn: str, time: timedelta) -> None:
-    with psycopg.connect(dsn) as connection:
-        for statement in AGE:
-            connection.execute(statement, {"time": time})
 
 
 @pytest.fixture

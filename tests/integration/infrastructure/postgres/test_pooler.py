@@ -17,7 +17,7 @@ from orderwright.infrastructure.postgres.database import _warn_pooled_once, conn
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.integration.infrastructure.postgres.test_leases import age
+from tests.integration.infrastructure.postgres.lease_aging import age
 from tests.kit.contracts.store_helpers import append_request, claim, enqueue, outcomes, run_key, settle
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.paths import ROOT

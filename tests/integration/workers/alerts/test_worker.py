@@ -13,7 +13,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.worker import AlertWorker
-from tests.integration.workers.test_heartbeats import running
+from tests.integration.workers.running_role import running
 from tests.kit.contracts.dead_letters import message
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.servers.smtp import SmtpServer, smtp_server

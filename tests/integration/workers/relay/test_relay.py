@@ -1,7 +1,6 @@
 """Tests that the relay process notifies workers of every due job without flooding the broker."""
 
 import threading
-from collections.abc import Callable, Iterable
 from datetime import timedelta
 
 import pytest
@@ -17,21 +16,10 @@ from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until
 from tests.kit.silent_listener import SilentAppendListener
 from tests.kit.waiting import await_that
+from tests.kit.worker_fakes import WakeUpRecorder
 
 HOUR = timedelta(hours=1)
 FAST_SETTINGS = RelaySettings(interval_s=0.001, orphans_every_s=0.0, cleanup_interval_s=0.0, limit=3)
-
-
-class WakeUpRecorder:
-    """Record sent wake-ups. Replace `fail` to inject an error."""
-
-    def __init__(self) -> None:
-        self.pairs: list[tuple[str, str]] = []
-        self.fail: Callable[[], None] = lambda: None
-
-    def __call__(self, pairs: Iterable[tuple[str, str]]) -> None:
-        self.fail()
-        self.pairs += pairs
 
 
 def relay(

@@ -8,8 +8,8 @@ import pytest
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.integration.workers.step_worker.test_limited_services import FakeBreakers
 from tests.kit.shop.shop import PostgresShop, step_once
+from tests.kit.worker_fakes import FakeBreakers
 
 STEPS = frozenset({Step.NOTIFY, Step.CAPTURE, Step.AUTHORIZE})
 

@@ -10,49 +10,15 @@ import pytest
 from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.breakers.worker_interfaces import AllClosed
 from orderwright.domain import outside
-from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.process.core.jobs import Job, Step
+from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
+from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
-from tests.unit.workers.step_worker.test_service_calls import BlockingGateway, ResultRecorder, email
+from tests.kit.worker_fakes import BlockingGateway, FakeBreakers, ResultRecorder, email, rows
 
 NO_DELAY = timedelta(0)
-
-
-class FakeBreakers(AllClosed):
-    """Fake breakers that are configured by the test and record reported calls."""
-
-    def __init__(self, *limited: str, grants: int = 0) -> None:
-        self.now_limited = set(limited)
-        self.rejecting: set[str] = set()
-        self.grants = grants
-        self.returned = 0
-        self.reports: list[tuple[str, str, Exception | None]] = []
-
-    def limited(self) -> frozenset[str]:
-        return frozenset(self.now_limited)
-
-    def grant(self, dependency: str, wanted: int, /) -> int:
-        granted, self.grants = min(self.grants, wanted), 0
-        return granted
-
-    def return_unused(self, dependency: str, count: int, /) -> None:
-        self.returned += count
-
-    def admit(self, dependency: str, run: Job, requests: int = 1, /) -> None:
-        if dependency in self.rejecting:
-            raise BreakerOpen(dependency)
-
-    def report(self, dependency: str, run: Job, error: Exception | None, elapsed_s: float, /) -> None:
-        assert elapsed_s >= 0
-        self.reports.append((dependency, run.key.order_id, error))
-
-
-def rows(shop: PostgresShop, step: Step) -> list[tuple[str, int, str | None]]:
-    found = [row for row in shop.store.runs() if row.key.step == step]
-    return [(row.state, row.attempts, row.parked_on) for row in found]
 
 
 def test_limited_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> None:

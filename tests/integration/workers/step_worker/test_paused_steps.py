@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.integration.workers.step_worker.test_limited_services import rows
 from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, step_once
+from tests.kit.worker_fakes import rows
 
 NO_DELAY = timedelta(0)
 

@@ -15,9 +15,9 @@ from orderwright.domain import outside
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay
-from tests.integration.workers.step_worker.test_limited_services import FakeBreakers
 from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
+from tests.kit.worker_fakes import FakeBreakers
 
 NO_DELAY = timedelta(0)
 MAKE_OVERDUE = "due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'"

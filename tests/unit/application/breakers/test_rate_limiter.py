@@ -1,7 +1,7 @@
 """Tests of per-service rate limits combined with circuit breakers."""
 
 from orderwright.application.breakers.rate_limiter import RateLimiter
-from tests.integration.workers.step_worker.test_limited_services import FakeBreakers
+from tests.kit.worker_fakes import FakeBreakers
 
 
 class FakeTokenBucket:

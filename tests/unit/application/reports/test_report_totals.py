@@ -14,7 +14,7 @@ from orderwright.application.reports import REPORTS
 from orderwright.application.reports.period import Period
 from orderwright.domain import stock
 from orderwright.domain.process import stock_stream
-from tests.integration.domain.process.test_random_scenarios import WEIGHTS, fail_refund, refund, release, run_scenario
+from tests.kit.domain.random_scenarios import WEIGHTS, fail_refund, refund, release, run_scenario
 from tests.kit.event_histories import generate_history
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import typer.main
 from typer.testing import CliRunner
 
 from orderwright import commands
@@ -19,6 +18,7 @@ from orderwright.entrypoints.cli import dlq_inspection
 from orderwright.entrypoints.cli.help_classes import HINTS
 from orderwright.entrypoints.cli.registry import PANELS, app
 from orderwright.entrypoints.cli.result_sentences import SENTENCES
+from tests.kit.cli_command import COMMAND
 
 GROUPS = {
     "steps": {"list", "complete", "skip", "retry"},
@@ -75,7 +75,6 @@ def paths(command: Any, parent: tuple[str, ...] = ()) -> Iterator[tuple[str, ...
         yield from paths(child, (*parent, name))
 
 
-COMMAND = typer.main.get_command(app)
 ALL_PATHS = sorted(paths(COMMAND))
 
 

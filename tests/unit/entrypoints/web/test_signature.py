@@ -9,7 +9,8 @@ import stripe
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.webhook_signatures import TOLERANCE_S, InvalidSignature, verify_signature
 from orderwright.entrypoints.bootstrap import Runtime
-from tests.integration.entrypoints.web.conftest import CURRENT_SECRET, OLD_SECRET, signed
+from tests.kit.servers.stripe import signed
+from tests.kit.web.web_process import CURRENT_SECRET, OLD_SECRET
 
 BODY = '{"id": "evt_1", "name": "Müller"}'.encode()
 NOW = 1_797_846_894.0

@@ -26,11 +26,7 @@ from orderwright.infrastructure.serialization.codec import (
 )
 from orderwright.infrastructure.serialization.upcasters import UPCASTERS
 from tests.kit.examples import OSLO, an_order
-from tests.kit.paths import GOLDEN_EVENTS
-
-
-def golden() -> dict[str, Any]:
-    return dict(json.loads(GOLDEN_EVENTS.read_text(encoding="utf-8")))
+from tests.kit.golden_events import golden
 
 
 def schema(name: str) -> int:

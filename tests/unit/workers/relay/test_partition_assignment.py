@@ -10,10 +10,10 @@ from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.core.jobs import JobKey as Key
 from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner, full_assignment
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.integration.workers.relay.test_relay import WakeUpRecorder
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.leases import MemoryLeases
 from tests.kit.shop.faulty_stores import FaultyMemory
+from tests.kit.worker_fakes import WakeUpRecorder
 
 LEASE_DURATION = timedelta(seconds=10)
 SETTINGS = RelaySettings(orphans_every_s=0.0, limit=100)

@@ -20,7 +20,7 @@ from orderwright.entrypoints.process_tuning import fit_to_open_file_limit
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from tests.kit.waiting import await_that
-from tests.unit.workers.step_worker.test_service_calls import email, void
+from tests.kit.worker_fakes import email, void
 
 
 class Harness(AllClosed):

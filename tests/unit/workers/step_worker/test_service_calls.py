@@ -9,59 +9,21 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.concurrency.greenlets import run_blocking
-from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.core.jobs import Job, JobKey, Step
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.service_calls import CallDispatcher, HungCalls
 from orderwright.workers.step_worker.settings import ServiceLimit
-from tests.kit.examples import ADA, NOON
+from tests.kit.examples import NOON
 from tests.kit.waiting import await_that
+from tests.kit.worker_fakes import BlockingGateway, ResultRecorder, email, void
 
 MONEY = Money(amount=100, currency="EUR")
-
-
-class BlockingGateway:
-    """Fake gateway whose calls block until the test sets the event for their service."""
-
-    def __init__(self) -> None:
-        self.mail_gate, self.other_gate = threading.Event(), threading.Event()
-        self.started: list[str] = []
-        self.inquired: list[bool] = []
-        self.error: Exception | None = None
-
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **kwargs: Any) -> Answer:
-        self.started.append(type(request).__name__)
-        self.inquired.append(inquire_first)
-        gate = self.mail_gate if isinstance(request, outside.NotifyCustomer) else self.other_gate
-        assert run_blocking(lambda: gate.wait(30))
-        if self.error:
-            raise self.error
-        return outside.Refused(code=type(request).__name__)
-
-
-class ResultRecorder:
-    def __init__(self) -> None:
-        self.results: list[tuple[Job, Answer | Exception]] = []
-
-    def __call__(self, run: Job, response: Answer | Exception) -> None:
-        self.results.append((run, response))
-
-
-def email(number: int) -> Call:
-    request = outside.NotifyCustomer(key=f"n{number}", order_id="o", person=ADA, template="t")
-    return Call(Job(JobKey("o", Step.NOTIFY, 0, number), 1, 1), request, inquire=False)
-
-
-def void(number: int, *, inquire: bool = False) -> Call:
-    request = outside.VoidPayment(key=f"v{number}", authorization="a")
-    return Call(Job(JobKey("o", Step.VOID, 0, number), 1, 1), request, inquire)
 
 
 @pytest.fixture

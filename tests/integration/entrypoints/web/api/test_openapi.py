@@ -10,8 +10,8 @@ import pytest
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from tests.integration.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.dead_letters import create_dead_letters
 from tests.kit.shop.shop import drive
 from tests.kit.web.api_server import api_server
 

@@ -11,7 +11,7 @@ from orderwright.application.shipping.parcel_barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app
-from tests.integration.application.shipping.test_label_documents import buy, labels  # noqa: F401 - a fixture
+from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.shop import drive
 

@@ -20,8 +20,8 @@ from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.returns import ReturnStatus
 from orderwright.entrypoints.client.client import ReturnStatusName
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
+from tests.kit.golden_events import golden
 from tests.kit.shop.shop import drive
-from tests.unit.infrastructure.serialization.test_codec import golden
 
 DOCUMENT = msgspec.json.decode(msgspec.json.encode(openapi_document()))
 SCHEMAS = DOCUMENT["components"]["schemas"]

@@ -7,23 +7,8 @@ import pytest
 
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.dashboard import application
+from tests.kit.fixtures.dashboard import make_dashboard  # noqa: F401
 from tests.kit.web.browser import Browser
-
-
-@pytest.fixture
-def make_dashboard(database: str) -> Iterator[Callable[..., Any]]:
-    """Return a factory that creates a dashboard with settings overrides."""
-    runtimes: list[Runtime] = []
-
-    def make(**changes: object) -> Any:
-        settings = load({"database_url": database, "broker_url": "memory://", **changes})[0]
-        runtimes.append(Runtime(settings))
-        return application(runtimes[-1])
-
-    yield make
-    for runtime in runtimes:
-        runtime.close()
 
 
 @pytest.fixture
@@ -34,7 +19,7 @@ def runtime(database: str) -> Iterator[Runtime]:
 
 
 @pytest.fixture
-def dashboard(make_dashboard: Callable[..., Any]) -> Any:
+def dashboard(make_dashboard: Callable[..., Any]) -> Any:  # noqa: F811
     return make_dashboard()
 
 

@@ -5,10 +5,10 @@ import pytest
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison
 from orderwright.entrypoints.web.dashboard.roles import Role
-from tests.integration.entrypoints.web.dashboard.test_auth import PASSWORD, add_users
-from tests.integration.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.dead_letters import create_dead_letters
 from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users
 
 
 def test_legacy_urls_show_the_same_pages(shop, database, admin):

@@ -2,38 +2,23 @@
 
 from collections.abc import Callable
 from typing import Any
-from unittest.mock import patch
 
 import pytest
-from typer.testing import CliRunner, Result
 
-from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.shop import PostgresShop
 from tests.kit.web.browser import Browser
+from tests.kit.web.users import PASSWORD, add_users, users
 
-PASSWORD = "four plain words here"
 SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
 
 
 @pytest.fixture(autouse=True)
 def _keep_logging_config(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
-
-
-def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
-    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
-    with patch("orderwright.application.diagnostics.logs.configure"):  # or later tests would log to a closed stream
-        return CliRunner().invoke(app, ["users", *arguments], input=f"{password}\n", env=environment)
-
-
-def add_users(database: str, *roles: Role) -> None:
-    """Add one user per role, named after the role."""
-    for role in roles:
-        assert users(database, "add", role.value, "--role", role.value).exit_code == 0
 
 
 def example_path(route: Route) -> str:

@@ -5,20 +5,9 @@ import pytest
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison
 from orderwright.entrypoints.web.dashboard import dead_letters
+from tests.kit.shop.dead_letters import create_dead_letters
 from tests.kit.shop.shop import PostgresShop, drive
 from tests.kit.web.browser import Browser
-
-
-def create_dead_letters(shop: PostgresShop, kind: type[outside.Request], error: Exception, *orders: str) -> None:
-    """Place the orders and fail one step of each until it is dead-lettered."""
-    shop.receive("cup")
-    shop.receive("pot")
-    shop.place(*orders)
-    shop.world.faults[kind] = [error] * 3 * len(orders)
-    worker = shop.worker()
-    shop.wake(worker, *orders)
-    drive(shop, lambda: len(shop.store.dead_letters()) == len(orders))
-    shop.world.faults.clear()
 
 
 def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admin: Browser) -> None:

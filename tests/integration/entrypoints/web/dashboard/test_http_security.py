@@ -16,8 +16,8 @@ from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
 from orderwright.entrypoints.web.web_process import build_web_process
-from tests.integration.entrypoints.web.conftest import Web
 from tests.kit.postgres.projections import execute
+from tests.kit.web.web_process import Web
 
 PASSWORD = "four plain words here"
 SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}

@@ -19,9 +19,9 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from tests.integration.entrypoints.web.dashboard.test_auth import PASSWORD, add_users, users
 from tests.kit.shop.shop import drive, order_placed_request
 from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users, users
 
 PRODUCTS = {
     "cup": {"barcode": "036000291452"},

@@ -11,10 +11,10 @@ from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
-from tests.integration.entrypoints.web.dashboard.test_auth import PASSWORD, add_users
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.shop import drive
 from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users
 
 ZONE = "Asia/Tokyo"
 LATER, EARLIER = (str(datetime.now(UTC).date() + timedelta(days=days)) for days in (7, -7))

@@ -1,38 +1,18 @@
 """Store pickup, from submission without an address to collection."""
 
 import json
-from datetime import UTC, datetime
 
 import pytest
 
 from orderwright import commands
 from orderwright.application.commands.result import Status
-from orderwright.application.submission import Refusal, parse_order, to_placed
+from orderwright.application.submission import Refusal, parse_order
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.shop import drive
+from tests.kit.shop.store_pickup import ORDER, submit
 from tests.kit.web.browser import Browser
-
-ORDER = {
-    "order_id": "o1",
-    "customer_id": "c1",
-    "currency": "EUR",
-    "lines": [{"sku": "cup", "quantity": 2, "amount": 2000}],
-    "shipping": 0,
-    "total": 2000,
-    "payment": {"token": "tok_visa"},
-    "service": "pick-up",
-}
-
-
-def submit(shop, until="PickAccepted", **changes):
-    shop.receive("cup", 5)
-    placed = to_placed(parse_order(json.dumps(ORDER | changes).encode()), datetime.now(UTC))
-    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
-    shop.worker(warehouses=(Warehouse(id="north"), Warehouse(id="store")))
-    drive(shop, lambda: until in shop.event_types("o1"), wake_ready_jobs=True)
 
 
 def execute(shop, command):

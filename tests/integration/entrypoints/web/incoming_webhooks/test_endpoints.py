@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from orderwright.entrypoints.web import server
-from tests.integration.entrypoints.web.conftest import OLD_SECRET, TOKEN, Web, signed
+from tests.kit.servers.stripe import signed
 from tests.kit.waiting import await_that
+from tests.kit.web.web_process import OLD_SECRET, TOKEN, Web
 
 
 def event(kind: str = "payment_intent.succeeded", event_id: str = "evt_1", **fields: Any) -> dict[str, Any]:

@@ -10,20 +10,11 @@ from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Transient
 from orderwright.domain.personal import Person
-from orderwright.domain.shipping import ParcelItem, needs_customs
-from orderwright.domain.values import Address, Money
+from orderwright.domain.shipping import needs_customs
+from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.in_memory_shipment_ids import MemoryShipments
+from tests.integration.infrastructure.gateways.easypost.label_request import CUPS, HOME, REQUEST, send
 from tests.kit.servers.easypost import FAULTS, PNG, SENDER, ago, error
-
-HOME = Address(name="Test Customer", street="2 Test Ave", city="Austin", country="US", postal_code="78701")
-CUPS = ParcelItem(line=1, sku="CUP", description="Cup", quantity=2, value=Money(amount=1990, currency="USD"))
-REQUEST = outside.BuyLabel(
-    key="o1+1:label:1", fulfillment_id="o1+1", warehouse="north", person=Person(ship_to=HOME), units=2, items=(CUPS,)
-)
-
-
-def send(router, request=REQUEST, **changes):
-    return router.call(replace(request, **changes), inquire_first=False)
 
 
 def refund_of(label):

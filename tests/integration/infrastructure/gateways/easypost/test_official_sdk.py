@@ -18,7 +18,7 @@ from orderwright.infrastructure.gateways.easypost.client import Rejected, parse
 from orderwright.infrastructure.gateways.easypost.objects import Shipment, Tracker
 from orderwright.infrastructure.gateways.easypost.rates import RateRules
 from orderwright.infrastructure.gateways.easypost.webhook_events import parse_webhook
-from tests.integration.infrastructure.gateways.easypost.test_carrier import REQUEST
+from tests.integration.infrastructure.gateways.easypost.label_request import REQUEST
 from tests.kit.servers.easypost import API_KEY, RECORDED, WEBHOOK_SECRET
 
 

@@ -10,7 +10,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient
 from orderwright.domain.values import Money
 from orderwright.entrypoints.cli.registry import app
-from tests.integration.infrastructure.gateways.easypost.test_carrier import CUPS, REQUEST, send
+from tests.integration.infrastructure.gateways.easypost.label_request import CUPS, REQUEST, send
 from tests.kit.servers.easypost import ago, error
 
 OUTAGE = "The carrier did not respond."

@@ -10,13 +10,7 @@ from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
-from tests.integration.infrastructure.gateways.stripe.test_payment_sync import (
-    AUTOMATIC,
-    TOTAL,
-    OneOrder,
-    capture,
-    refund,
-)
+from tests.kit.shop.stripe_order import AUTOMATIC, TOTAL, OneOrder, capture, refund
 
 
 @pytest.fixture

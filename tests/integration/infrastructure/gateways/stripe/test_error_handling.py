@@ -10,7 +10,7 @@ import pytest
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.outside import PaymentDeclined
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway
-from tests.integration.infrastructure.gateways.test_error_handling import MAY_HAVE_ACTED
+from tests.integration.infrastructure.gateways.broken_responses import MAY_HAVE_ACTED
 from tests.kit.servers.scripted_server import ScriptedServer, http_response, respond_with, scripted_server
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
 from tests.kit.stripe_builders import authorization, capture, refund, void

@@ -11,13 +11,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.gateways import health
-from tests.integration.infrastructure.gateways.stripe.test_payment_sync import (
-    AUTOMATIC,
-    TOTAL,
-    OneOrder,
-    cancel,
-    refund,
-)
+from tests.kit.shop.stripe_order import AUTOMATIC, TOTAL, OneOrder, cancel, refund
 
 REVIEWED = "pm_card_riskLevelElevated"
 RESTRICTED_KEY = "rk_test_restricted"

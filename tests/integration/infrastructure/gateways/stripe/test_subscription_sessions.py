@@ -9,7 +9,7 @@ from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.infrastructure.simulator.stripe import intents
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
-from tests.integration.infrastructure.gateways.stripe.test_payment_sync import TOTAL, OneOrder
+from tests.kit.shop.stripe_order import TOTAL, OneOrder
 
 
 @pytest.fixture

@@ -3,10 +3,10 @@
 import psycopg
 import pytest
 
+from tests.kit.domain.example_order import CUPS_NORTH, make_shop, place, restock
 from tests.kit.event_histories import store_events
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up
-from tests.unit.domain.process.orders.test_corrections import CUPS_NORTH, make_shop, place, restock
 
 MIGRATION = next((ROOT / "migrations").glob("*_settled_payments.sql"))
 

@@ -13,8 +13,8 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.process import awaited, failures, stock_stream
 from orderwright.domain.process.core.jobs import JobKey, Step
 from tests.kit.domain.fake_services import FakeServices
+from tests.kit.domain.random_orders import new_order
 from tests.kit.domain.simulation import SKUS, WAREHOUSES, Pipeline
-from tests.unit.domain.process.test_whole_order import new_order
 
 BEFORE_STEP = {
     "accepted": Step.RISK,

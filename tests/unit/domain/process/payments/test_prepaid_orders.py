@@ -5,9 +5,9 @@ import pytest
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.process import Policy
+from tests.kit.domain.example_order import make_shop, place, types
 from tests.kit.domain.fake_services import FakeServices
 from tests.kit.domain.simulation import Pipeline
-from tests.unit.domain.process.orders.test_corrections import make_shop, place, types
 
 
 def cancelled_immediately(*paid_before: str, taken: bool = False) -> Pipeline:

@@ -12,38 +12,17 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
-from orderwright.domain.process.payments import refunds
+from tests.kit.domain.example_order import make_shop, place
+from tests.kit.domain.refunds import PAID, REFUND, apply_result, begin, respond, with_refund
 from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.kit.views import APPROVED, authorized, captured, handed_over, planned, scheduled, view_after
-from tests.unit.domain.process.orders.test_corrections import make_shop, place
 
-PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units(POT)))), 4499)
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
 BOTH_PAID = captured(handed_over(captured(handed_over(TWO_PARCELS), 1499), 2), 3000, 2)
-REFUND_DETAILS = {"reason": "goodwill", "by": "ann", "note": "", "now": NOON}
-REFUND = JobKey("o1", Step.REFUND, 1, 1)
-
-
-def with_refund(view: OrderView = PAID, **options: Any) -> OrderView:
-    return view_after(*refunds.approve_refund(view, **REFUND_DETAILS, **options)[0][1], view=view)
 
 
 def amounts(view: OrderView) -> dict[str, int]:
     return {parcel: share.amount.amount for parcel, share in list(view.payment.refunds.values())[-1].shares.items()}
-
-
-def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
-    return view_after(*[event for _, events in result.changes for event in events], view=view)
-
-
-def begin(view: OrderView, key: JobKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    result = steps.begin(view, Job(key, 1, 1), steps.Context(now=NOON))
-    return apply_result(view, result), result
-
-
-def respond(view: OrderView, response: outside.Answer, key: JobKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    result = steps.conclude(view, Job(key, 1, 1), response, steps.Context(now=LATER))
-    return apply_result(view, result), result
 
 
 def dead_lettered(view: OrderView, key: JobKey = REFUND) -> OrderView:

@@ -5,16 +5,8 @@ import pytest
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy
+from tests.kit.domain.example_order import CUPS_NORTH, captured, make_shop, place, receive_stock, restock, types
 from tests.kit.domain.simulation import Pipeline
-from tests.unit.domain.process.orders.test_corrections import (
-    CUPS_NORTH,
-    captured,
-    make_shop,
-    place,
-    receive_stock,
-    restock,
-    types,
-)
 
 
 def single_use_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:

@@ -1,17 +1,17 @@
 """Email rendering: content, localization, custom templates and template validation."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
+from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
-from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
+from tests.kit.emails import render
 from tests.kit.paths import ROOT
 
 Write = Callable[[str, str], None]
@@ -27,15 +27,6 @@ def write_template(tmp_path: Path) -> Write:
         (tmp_path / name).write_text(text, encoding="utf-8")
 
     return write
-
-
-def render(
-    name: str, facts: Mapping[str, str], *, directory: Path | None = None, language: str = "en", tracking_url: str = ""
-) -> RenderedEmail:
-    renderer = EmailRenderer(
-        template_files(directory), shop="Shop", language=language, links=TrackingLinks(tracking_url)
-    )
-    return renderer.render(name, facts, order="1001", to="Ada")
 
 
 def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:

@@ -1,0 +1,22 @@
+"""Create dashboard users with the CLI."""
+
+from unittest.mock import patch
+
+from typer.testing import CliRunner, Result
+
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard.roles import Role
+
+PASSWORD = "four plain words here"
+
+
+def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
+    with patch("orderwright.application.diagnostics.logs.configure"):  # or later tests would log to a closed stream
+        return CliRunner().invoke(app, ["users", *arguments], input=f"{password}\n", env=environment)
+
+
+def add_users(database: str, *roles: Role) -> None:
+    """Add one user per role, named after the role."""
+    for role in roles:
+        assert users(database, "add", role.value, "--role", role.value).exit_code == 0

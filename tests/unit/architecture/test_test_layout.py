@@ -1,0 +1,57 @@
+"""Keep the tests independent of each other. They share code only through support modules."""
+
+import ast
+from functools import cache
+
+from tests.kit.paths import ROOT
+
+TESTS = ROOT / "tests"
+FOLDERS = {"unit", "integration", "features", "system", "faults", "kit"}
+MODULES = sorted(path.relative_to(TESTS) for path in TESTS.rglob("*.py"))
+
+
+@cache
+def imports():
+    """Return (file, parts of the dotted name after `tests`) for each import of a name from `tests`."""
+    found = []
+    for path in MODULES:
+        for name in imported_names((TESTS / path).read_text(encoding="utf-8")):
+            package, *parts = name.split(".")
+            if package == "tests":
+                found.append((path, parts))
+    return found
+
+
+def imported_names(source):
+    for node in ast.walk(ast.parse(source)):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            yield from (f"{node.module}.{alias.name}" for alias in node.names)
+
+
+def test_every_module_is_in_one_of_the_six_folders():
+    """No make target would run a test in another folder."""
+    assert {path.parts[0] for path in MODULES} == {*FOLDERS, "conftest.py"}
+
+
+def test_the_kit_contains_no_test_file():
+    assert list(TESTS.glob("kit/**/test_*.py")) == []
+
+
+def test_no_module_imports_a_test_or_a_conftest():
+    def is_test(parts):
+        return any(part.startswith("test_") or part == "conftest" for part in parts)
+
+    assert [(path, parts) for path, parts in imports() if is_test(parts)] == []
+
+
+def test_a_module_imports_only_from_the_kit_and_from_its_own_folder():
+    """For the kit itself, this means that it imports from no other folder."""
+    assert [(path, parts) for path, parts in imports() if parts[0] not in {"kit", path.parts[0]}] == []
+
+
+def test_the_folders_of_unit_and_integration_tests_mirror_the_source():
+    folders = {path.parent for path in MODULES if path.parts[0] in {"unit", "integration"}}
+    mirrored = {"/".join(folder.parts[1:]) for folder in folders} - {"architecture"}
+    assert [name for name in sorted(mirrored) if not (ROOT / name).is_dir() and not (TESTS / name).is_dir()] == []
