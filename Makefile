@@ -26,19 +26,19 @@ demo: venv-run ## process all sample orders and show the result (ARGS goes to th
 ##@ Test and check
 
 .PHONY: test-unit
-test-unit: venv-dev ## run the fast tests that need no database
-	@$(PYTEST) -n auto -m unit $(ARGS) $(OR_NONE)
+test-unit: venv-dev ## run tests/unit, which needs no database
+	@$(PYTEST) -n auto -m "not night" -o testpaths="tests/unit" $(ARGS) $(OR_NONE)
 
 .PHONY: test
-test: venv-dev ## run the unit and PostgreSQL tests (ARGS goes to pytest; SEED=7 or SEED=random)
-	@$(PYTEST) -m "not slow" $(ARGS) $(OR_NONE)
+test: venv-dev ## run tests/unit and tests/features (ARGS goes to pytest; SEED=7 or SEED=random)
+	@$(PYTEST) -m "not night" -o testpaths="tests/unit tests/features" $(ARGS) $(OR_NONE)
 
 .PHONY: test-slow
-test-slow: venv-dev ## run the tests with brokers, server crashes, whole processes and long seed searches
-	@$(PYTEST) -m "slow and not night" $(ARGS) $(OR_NONE)
+test-slow: venv-dev ## run tests/integration, tests/system and tests/faults
+	@$(PYTEST) -m "not night" -o testpaths="tests/integration tests/system tests/faults" $(ARGS) $(OR_NONE)
 
 .PHONY: test-night
-test-night: venv-dev ## run the longest tests, which CI skips: clusters and whole installations under faults
+test-night: venv-dev ## run the tests marked `night`: more seeds, tests of the tests, and clusters under faults
 	@$(PYTEST) -m night $(ARGS) $(OR_NONE)
 
 .PHONY: test-all
@@ -82,7 +82,7 @@ chaos: venv-dev ## run the rows of the fault matrix that every commit must pass 
 .PHONY: chaos-long
 chaos-long: venv-dev ## also run the on-demand rows, then kill each process in turn under load (ORDERS=2000)
 	@$(BIN)/python -m tests.faults.chaos --level C --level N --seed $(or $(SEED),1) $(ARGS)
-	@ORDERWRIGHT_CHAOS_ORDERS=$(or $(ORDERS),2000) $(BIN)/python -m pytest -m slow -n 0 tests/faults/chaos
+	@ORDERWRIGHT_CHAOS_ORDERS=$(or $(ORDERS),2000) $(BIN)/python -m pytest -n 0 tests/faults/chaos
 
 .PHONY: drill
 drill: venv-dev ## run local clusters and kill, freeze or disconnect each node in turn (ORDERS=5000 SEED=1)

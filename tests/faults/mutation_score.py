@@ -191,7 +191,7 @@ def main():
     Scorer.mutants = random.Random(arguments.seed).sample(mutants, arguments.size)
     print(f"{arguments.size} of {len(mutants)} mutants in {len(paths)} files, seed {arguments.seed}")  # noqa: T201
     tests = [f"tests/{name}" for name in TESTS.split()]
-    return pytest.main(["-q", "--capture=sys", "--tb=no", "-m", "not slow", *tests], plugins=[Scorer(arguments)])
+    return pytest.main(["-q", "--capture=sys", "--tb=no", "-m", "not night", *tests], plugins=[Scorer(arguments)])
 
 
 if __name__ == "__main__":

@@ -9,15 +9,12 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import psycopg
-import pytest
 
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.deployment.processes import CommandLine, Role, Supervisor, environment_of
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.slow
 
 ORDERS = 300
 KILLS = 10

@@ -27,7 +27,7 @@ from tests.kit.servers.echo import echo_servers
 from tests.kit.servers.smtp import USER
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.process, pytest.mark.timeout(600)]
 
 UNREACHABLE = CLOSED_ADDRESS
 COMMANDS = (

@@ -12,7 +12,7 @@ import pytest
 from tests.faults.drill.__main__ import main
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.process,
     pytest.mark.timeout(600),
     pytest.mark.xdist_group("cluster"),
 ]

@@ -68,7 +68,6 @@ def test_a_restored_order_repeats_its_steps_and_no_other_call(shop, restore, sta
     assert set(shop.calls) == calls | {f"run {'o1+1' if p == 'dispatch' else 'o1'}:step:{p}:1" for p in POINTS}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("sender", ["carrier", "service"])
 @pytest.mark.parametrize("result", [StepResult.done({"number": 7}), StepResult.pending()], ids=["call", "wait"])
 def test_a_backup_from_any_moment_leads_to_the_same_result(restore, sender, result):

@@ -25,7 +25,7 @@ from tests.faults.recovery.installation import (
 )
 from tests.kit.postgres.backups import contents, execute
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("restore-matrix"), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("restore-matrix"), pytest.mark.timeout(600)]
 
 Originals = Callable[[str], Original]
 ERASED = {"ERASED-EARLY", "ERASED-LATE"}

@@ -65,7 +65,6 @@ class Shipments(Facts):
 
 @pytest.mark.parametrize("kind", ["checkout", "saved card", "prepaid"])
 @pytest.mark.parametrize("multicapture", [False, True])
-@pytest.mark.slow
 def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_goods(
     open_shop, restore, kind, multicapture
 ):

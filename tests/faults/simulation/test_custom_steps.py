@@ -9,8 +9,7 @@ from tests.kit.plugins.seeds import run_seed
 SEEDS_PER_PART, PARTS = 10, 3
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", [0, *(pytest.param(part, marks=pytest.mark.night) for part in range(1, PARTS))])
 def test_invariants_hold_with_random_custom_steps(part: int) -> None:
     outcomes = run_chunk((run_seed() * PARTS + part) * SEEDS_PER_PART, SEEDS_PER_PART, scenario_with_steps)
     failures = [

@@ -9,7 +9,7 @@ MAX_SEEDS = 40
 
 
 @pytest.mark.parametrize("name", MUTATIONS)
-@pytest.mark.slow
+@pytest.mark.night
 def test_simulation_detects_mutation(name: str) -> None:
     outcome = find_failure(name, range(1, MAX_SEEDS))
     assert outcome is not None, f"{name} is not found within {MAX_SEEDS} seeds"

@@ -12,7 +12,7 @@ from tests.faults.simulation.scenario import scenario_for
 from tests.kit.plugins.seeds import run_seed
 
 SEEDS_PER_PART = 10
-PARTS = [0, *(pytest.param(part, marks=pytest.mark.slow) for part in range(1, 8))]
+PARTS = [0, *(pytest.param(part, marks=pytest.mark.night) for part in range(1, 8))]
 SEEDS = (3, 15, 44)
 FINGERPRINTS = f"""
 from tests.faults.simulation.scenario import scenario_for
@@ -34,7 +34,7 @@ def test_invariants_hold_under_random_faults(part: int) -> None:
     assert not failures, "\n" + "\n".join(failures)
 
 
-@pytest.mark.slow
+@pytest.mark.night
 def test_runs_inject_faults_and_produce_events() -> None:
     summary = Summary()
     for outcome in run_chunk(1, 30):
@@ -44,7 +44,7 @@ def test_runs_inject_faults_and_produce_events() -> None:
     assert summary.events > 2_000
 
 
-@pytest.mark.slow
+@pytest.mark.night
 def test_seed_gives_the_same_trace_in_every_process() -> None:
     expected = [simulate(scenario_for(seed)).fingerprint for seed in SEEDS]
     for hash_seed in ("0", "1"):

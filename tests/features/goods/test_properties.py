@@ -46,13 +46,13 @@ def is_found(invariant, known_seed):
     return False
 
 
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.slow) for seed in SLOW_SEEDS)])
+@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)])
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed)
     assert not violations, "\n".join([*model.log, *violations])
 
 
-@pytest.mark.slow
+@pytest.mark.night
 @pytest.mark.parametrize("seed", [72, 97, 1380, 1894])
 def test_a_history_that_found_a_bug_passes(seed):
     """The last two found a missed wake-up of waiting bundles, and a shortage check that ended too early."""
@@ -91,7 +91,7 @@ def ignore_cancellations(view, edit):
     return max(due, edit.due) if due else 0
 
 
-@pytest.mark.slow
+@pytest.mark.night
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "expected", "seed"),
     [
@@ -128,7 +128,7 @@ def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, s
     assert is_found(expected, seed)
 
 
-@pytest.mark.slow
+@pytest.mark.night
 @pytest.mark.parametrize(
     ("owner", "name", "bug", "seed"),
     [

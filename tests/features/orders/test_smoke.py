@@ -1,4 +1,4 @@
-"""Smoke test: three orders from submission to delivery. It has no `e2e` marker, so `make test` runs it."""
+"""Smoke test: three orders from submission to delivery."""
 
 from contextlib import ExitStack
 from pathlib import Path

@@ -83,7 +83,7 @@ EDIT_BUGS = {
 }
 
 
-@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 9))])
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 9))])
 def test_the_properties_hold_in_random_histories(batch):
     first = run_seed() * 1000 + batch * BATCH_SIZE
     for seed in range(first, first + BATCH_SIZE):
@@ -152,7 +152,7 @@ def test_an_edited_order_pays_for_exactly_the_goods_kept(history, kept):
 
 
 @pytest.mark.parametrize("name", BUGS | EDIT_BUGS)
-@pytest.mark.slow
+@pytest.mark.night
 def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
     seed, expected, module, attribute, mutate = (BUGS | EDIT_BUGS)[name]
     histories = (generate(number, edits=name in EDIT_BUGS) for number in range(seed, seed + 1000))

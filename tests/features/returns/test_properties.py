@@ -58,7 +58,7 @@ BUGS = {
 }
 
 
-@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.slow) for batch in range(1, 8))])
+@pytest.mark.parametrize("batch", [0, *(pytest.param(batch, marks=pytest.mark.night) for batch in range(1, 8))])
 def test_the_properties_hold_in_random_histories(batch, capsys):
     first = run_seed() * 1000 + batch * BATCH_SIZE
     for seed in range(first, first + BATCH_SIZE):
@@ -67,7 +67,7 @@ def test_the_properties_hold_in_random_histories(batch, capsys):
 
 
 @pytest.mark.parametrize("name", BUGS)
-@pytest.mark.slow
+@pytest.mark.night
 def test_random_histories_catch_a_seeded_bug(name, monkeypatch):
     first, expected, owner, attribute, mutate = BUGS[name]
     with monkeypatch.context() as patch:

@@ -244,7 +244,6 @@ class BrokerContract:
             assert inbox.wait_for(1)
         assert [inbound.body for inbound, _ in inbox.rejected] == [MALFORMED_WAKEUPS[name]]
 
-    @pytest.mark.slow
     def test_oversized_messages_do_not_leak_memory(self, broker: Broker, queue: str) -> None:
         inbox = Inbox()
         bomb, properties = UNREADABLE_MESSAGES["a compressed bomb"]

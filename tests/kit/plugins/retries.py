@@ -9,6 +9,17 @@ import pytest
 from tests.kit.retryable_failures import is_environmental
 
 MAX_RETRIED_TESTS = 3
+PROCESS_FIXTURES = {
+    "etcd_cluster",
+    "installed",
+    "make_postgres",
+    "make_rabbitmq",
+    "pair",
+    "program",
+    "rabbitmq",
+    "shared_simulator",
+    "simulator",
+}
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -21,9 +32,14 @@ def pytest_runtest_makereport(
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
     if report.failed and call.excinfo:
-        real_processes = any(map(item.get_closest_marker, ("process", "slow")))
-        report.environmental = is_environmental(call.excinfo.value, real_processes=real_processes)
+        report.environmental = is_environmental(call.excinfo.value, real_processes=_starts_processes(item))
     return report
+
+
+def _starts_processes(item: pytest.Item) -> bool:
+    if item.get_closest_marker("process") or hasattr(getattr(item, "module", None), "subprocess"):
+        return True
+    return not PROCESS_FIXTURES.isdisjoint(getattr(item, "fixturenames", ()))
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, exitstatus: int, config: pytest.Config) -> None:

@@ -16,7 +16,7 @@ from tests.kit.web.driver import DashboardDriver
 PASSWORD = "seven ochre kettles sing"
 LONG_ID = "LONG-" + 55 * "W"
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
 
 @pytest.fixture

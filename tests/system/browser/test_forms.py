@@ -6,7 +6,7 @@ from selenium.webdriver import Keys
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.shop.browser import WRONG_AMOUNT_AUTHORIZED
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
 TWO_TEAS = {"lines": [{"sku": "TEA", "quantity": 2, "amount": 5000}], "total": 5000}
 

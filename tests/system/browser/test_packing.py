@@ -6,7 +6,7 @@ from selenium.webdriver.common.by import By
 
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
 ORDER_IDS = [f"PACK-{number}" for number in range(1, 21)]
 LINES = [

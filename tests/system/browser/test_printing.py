@@ -12,7 +12,7 @@ from selenium.webdriver.common.by import By
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
 ORDER_IDS = ["#2026/7", "LÖF-1", "a/../" + "Ж" * 59]
 

@@ -38,7 +38,7 @@ def test_every_unit_runs_an_existing_command() -> None:
     assert all(is_command(line.split()) for line in lines)
 
 
-@pytest.mark.e2e
+@pytest.mark.process
 @pytest.mark.night
 @pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason())
 @pytest.mark.timeout(600)

@@ -20,7 +20,7 @@ from tests.kit.servers.stripe import signed
 from tests.kit.waiting import await_that
 from tests.system.deploy.services import SERVICES, Definition, drop_roles, kubernetes
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.process
 
 
 def compose(name: str) -> Definition:

@@ -17,7 +17,7 @@ from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
 from tests.system.deploy.services import drop_roles, kubernetes
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.process
 
 
 @pytest.fixture

@@ -35,7 +35,6 @@ def pipeline(request, orderwright_settings, tmp_path, monkeypatch):
     return request.getfixturevalue("orderwright_pipeline")
 
 
-@pytest.mark.slow
 def test_the_guides_tests_pass_in_a_new_project(tmp_path):
     guide = Page("docs/how-to/python-client.md")
     guide.write_files(tmp_path)

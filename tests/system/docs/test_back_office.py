@@ -18,7 +18,7 @@ from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page, run_script
 from tests.kit.program import order_line
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.process
 
 RETURNS, WAREHOUSE, DASHBOARD, ORDERS = (
     Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders")

@@ -17,7 +17,7 @@ from tests.kit.servers.ports import reserve_port
 PAGE = Page("docs/how-to/custom-integrations.md")
 
 
-@pytest.mark.e2e
+@pytest.mark.process
 def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_path: Path) -> None:
     if not (shutil.which("openssl") and shutil.which("curl")):
         pytest.skip("openssl or curl is not installed")

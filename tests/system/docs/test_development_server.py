@@ -19,7 +19,7 @@ from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 API, WEBHOOKS, DASHBOARD, WAREHOUSE = (
     Page(f"docs/how-to/{name}.md") for name in ("http-api", "outgoing-webhooks", "dashboard", "warehouse")

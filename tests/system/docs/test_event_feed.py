@@ -12,8 +12,6 @@ from orderwright import OrderProducer, Subscription
 from tests.kit.docs.page import Page
 from tests.kit.program import COMMAND, Program, order_line
 
-pytestmark = pytest.mark.slow
-
 PAGE = Page("docs/how-to/event-feed.md")
 
 

@@ -5,8 +5,6 @@ import socket
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
-
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page
@@ -31,7 +29,6 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-@pytest.mark.e2e
 def test_documented_commands_succeed_and_produce_the_documented_events(
     tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
 ) -> None:

@@ -13,8 +13,6 @@ from tests.kit.docs.page import Page, run, run_script
 from tests.kit.program import Program, order_file, order_line
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
-
 PAGE = Page("docs/operations/postgres.md")
 OUTBOX = Page("docs/how-to/submit-orders.md")
 

@@ -81,7 +81,7 @@ def test_the_docstrings_list_every_exported_exception() -> None:
 
 
 @pytest.mark.parametrize("name", TRIGGERS)
-@pytest.mark.slow
+@pytest.mark.process
 def test_documented_cause_raises_the_exception(name: str, tmp_path: Path, database: str) -> None:
     error = getattr(orderwright, name)
     with pytest.raises(error) as raised:

@@ -17,7 +17,7 @@ from tests.kit.postgres.projections import execute
 PAGE = Page("docs/operations/scaling.md")
 
 
-@pytest.mark.e2e
+@pytest.mark.process
 def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: str) -> None:
     store_events(database, generate_history(91, 100).appended)
     with command_runner(tmp_path, database) as shell:

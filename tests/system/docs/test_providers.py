@@ -18,7 +18,7 @@ from tests.kit.servers.stripe import SECRET_KEY
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import SECOND_RELEASE, checkout_release
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 LABELS, EMAIL, STRIPE = (Page(f"docs/how-to/{name}.md") for name in ("shipping-labels", "email", "stripe"))
 MONITORING = Page("docs/operations/monitoring.md")

@@ -20,7 +20,6 @@ from tests.kit.waiting import await_that
 PAGE = Page("docs/operations/rabbitmq.md")
 
 
-@pytest.mark.e2e
 def test_examples_run_in_order(tmp_path: Path, database: str) -> None:
     """Run against pgmq. RabbitMQ-specific behavior is covered by the messaging tests."""
     run_script("\n".join(PAGE.blocks("sh")), tmp_path, DATABASE_URL=database)

@@ -23,7 +23,7 @@ await_event() {{
 """
 
 
-@pytest.mark.e2e
+@pytest.mark.process
 def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
     example = README.blocks("python")[0]
     (tmp_path / "first_order.py").write_text(example, encoding="utf-8")

@@ -30,7 +30,7 @@ def test_reference_lists_every_setting_with_its_default() -> None:
     assert all(getattr(defaults, name) in (None, "", (), {}) for name, default in listed.items() if not default)
 
 
-@pytest.mark.slow
+@pytest.mark.process
 def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, database: str) -> None:
     with command_runner(tmp_path, database) as runner:
         runner.run('orderwright settings set sweep_s=1 rates.mail=50 --reason "set before"')
@@ -41,7 +41,7 @@ def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, da
     assert "carrier's maintenance until 14:00" in output
 
 
-@pytest.mark.slow
+@pytest.mark.process
 def test_a_live_change_is_validated_and_reported_by_doctor(tmp_path: Path, database: str) -> None:
     with command_runner(tmp_path, database) as runner:
         code, _, error = runner.call("settings", "set", "attempts=500", "backof_s=1", "--reason", "test")

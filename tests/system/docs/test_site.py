@@ -7,8 +7,6 @@ import pytest
 
 from tests.kit.paths import ROOT
 
-pytestmark = pytest.mark.slow
-
 
 def build(folder, readme):
     (folder / "docs/how-to").mkdir(parents=True)

@@ -14,7 +14,7 @@ from tests.kit.paths import ROOT
 from tests.kit.web.api_server import api_server
 from tests.system.docs.pages import PAGES
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("node")]
+pytestmark = pytest.mark.xdist_group("node")
 
 CLIENT = "from orderwright import Client, commands\nclient = Client.connect()\n"
 # The names that a page's examples take from the reader's own program.

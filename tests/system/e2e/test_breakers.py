@@ -4,13 +4,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
-import pytest
 
 from tests.kit.program import Program, order_file
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 
 def test_forced_open_breaker_blocks_calls_until_set_to_auto(

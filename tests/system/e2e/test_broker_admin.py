@@ -30,7 +30,7 @@ from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.e2e, pytest.mark.rabbitmq, pytest.mark.xdist_group("rabbitmq")]
+pytestmark = [pytest.mark.process, pytest.mark.rabbitmq, pytest.mark.xdist_group("rabbitmq")]
 
 ROLES = ("setup", "worker", "relay", "intake", "keeper", "producer", "doctor")
 VHOST = "orderwright"

@@ -19,7 +19,7 @@ from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import INTAKE, RawClient, Reply, amqp_client, amqp_connection, sql_client
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 TIMEOUT_S = 90.0
 BODY_LIMIT = 2_621_440

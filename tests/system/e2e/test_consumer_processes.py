@@ -1,14 +1,10 @@
 """Test the order intake consumer and the dead-letter consumer as real processes."""
 
-import pytest
-
 from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 
 def test_valid_order_is_accepted_and_invalid_messages_are_dead_lettered(program: Program, database: str) -> None:

@@ -3,14 +3,10 @@
 import json
 from pathlib import Path
 
-import pytest
-
 from tests.kit.program import Program
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.e2e.order_commands import order, place, receive
-
-pytestmark = pytest.mark.e2e
 
 
 def test_partial_cancellation_charges_exactly_the_remaining_units(

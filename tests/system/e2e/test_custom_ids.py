@@ -2,13 +2,9 @@
 
 from pathlib import Path
 
-import pytest
-
 from tests.kit.program import Program, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 SKUS = {
     "#2047": "MUG-GR\u00dcN/L",

@@ -20,8 +20,6 @@ from tests.kit.servers.smtp import smtp_server as postbox
 from tests.kit.waiting import await_that
 from tests.system.e2e.order_commands import order, place, receive
 
-pytestmark = pytest.mark.e2e
-
 EXAMPLES = ROOT / "examples"
 TOKEN = "shared with the warehouse"
 

@@ -7,15 +7,12 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
-import pytest
 
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from tests.kit.program import ProcessResult, Program, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import SqlClient
-
-pytestmark = pytest.mark.e2e
 
 ADA = {
     "customer_id": "shop-4711-ada",

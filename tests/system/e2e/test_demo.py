@@ -9,7 +9,7 @@ from orderwright.entrypoints.demo.scenario import EDITS
 from tests.kit.imports.exports import sample_rows, shopify_rows, write_rows
 from tests.kit.program import Program
 
-pytestmark = [pytest.mark.e2e, pytest.mark.night, pytest.mark.xdist_group("demo")]
+pytestmark = [pytest.mark.process, pytest.mark.night, pytest.mark.xdist_group("demo")]
 
 
 @pytest.fixture(scope="module")

@@ -15,7 +15,7 @@ from tests.kit.program import Program, order_file
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 
 def children(pid: int) -> dict[int, str]:

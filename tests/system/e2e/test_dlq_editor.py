@@ -11,8 +11,6 @@ from tests.kit.contracts.dead_letters import message
 from tests.kit.postgres.stores import make_dead_letter_store
 from tests.kit.program import COMMAND, TIMEOUT_S, Program, order_line
 
-pytestmark = pytest.mark.e2e
-
 
 def edit(program: Program, editor: Path) -> "subprocess.CompletedProcess[bytes]":
     """Edit the first dead letter with a terminal as standard input."""

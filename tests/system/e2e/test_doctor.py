@@ -7,8 +7,6 @@ import pytest
 
 from tests.kit.program import Program, order_file
 
-pytestmark = pytest.mark.e2e
-
 DISABLE_TRIGGERS = "SET session_replication_role = replica"  # lets a superuser modify append-only tables
 
 

@@ -15,7 +15,7 @@ from orderwright.infrastructure.postgres.durability_check import log_durability,
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.kit.program import Program, order_line
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 DURABLE = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on"}
 

@@ -9,7 +9,7 @@ from tests.kit.servers.scripted_server import Peer, scripted_server
 from tests.kit.servers.smtp import DROP, smtp_server
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+pytestmark = pytest.mark.process
 
 
 @contextmanager

@@ -9,8 +9,6 @@ from tests.kit.checker.api import collect_evidence
 from tests.kit.checker.personal_data import encrypted_data_is_readable
 from tests.kit.program import Program, order_file
 
-pytestmark = pytest.mark.e2e
-
 
 @pytest.mark.parametrize(("point", "stored"), [("before_accept", 0), ("after_accept_before_announce", 3)])
 def test_crash_between_storing_key_and_event_leaves_all_data_decryptable(

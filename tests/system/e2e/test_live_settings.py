@@ -16,8 +16,6 @@ from tests.kit.program import BackgroundProcess, Program, order_file
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
-
 SETTINGS_APPLIED = "settings in force"
 
 

@@ -23,7 +23,7 @@ from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import amqp_connection
 
-pytestmark = [pytest.mark.e2e, pytest.mark.night]
+pytestmark = [pytest.mark.process, pytest.mark.night]
 
 MAX_GROWTH_BYTES = 50_000_000
 ROLES = ("intake", "dlq-consumer", "worker")

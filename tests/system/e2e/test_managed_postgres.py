@@ -15,7 +15,7 @@ from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.migration_files import read_migrations
 from tests.kit.program import Program, order_file
 
-pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+pytestmark = pytest.mark.process
 
 HIDE_WAL_POSITION = """
     ALTER FUNCTION pg_catalog.pg_current_wal_lsn RENAME TO original_wal_lsn;

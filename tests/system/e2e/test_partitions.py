@@ -4,16 +4,12 @@ import signal
 from collections import Counter
 from contextlib import ExitStack
 
-import pytest
-
 from orderwright.infrastructure.postgres.projections import partition, status, verify
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import execute
 from tests.kit.program import Program, order_file
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 ACTIVE_LEASES = """SELECT h.name, count(*) FROM leases l JOIN holders h ON h.id = l.holder
 WHERE l.name LIKE %s AND l.expires_at > clock_timestamp() AND NOT holder_is_gone(h.id) GROUP BY 1"""

@@ -2,15 +2,10 @@
 
 from pathlib import Path
 
-import pytest
-
 from tests.kit.program import Program
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.e2e.order_commands import order, place, receive
-
-pytestmark = pytest.mark.e2e
-
 
 MANUAL_WAREHOUSE = {"ORDERWRIGHT_WAREHOUSE_SERVICE": "manual"}
 

@@ -12,7 +12,7 @@ from tests.kit.program import Program, order_file, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 
 def test_held_order_resumes_when_released(program: Program, tmp_path: Path) -> None:

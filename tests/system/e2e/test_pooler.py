@@ -10,7 +10,7 @@ from tests.kit.program import Program, order_file
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 CLOSED = "SELECT count(*) FROM order_summary_v1 WHERE stage = 'closed'"
 ADVISORY_LOCKS = """SELECT count(*) FROM pg_locks l JOIN pg_stat_activity a USING (pid)

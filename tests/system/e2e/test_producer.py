@@ -20,8 +20,6 @@ from tests.kit.paths import ROOT
 from tests.kit.program import Program
 from tests.system.e2e.raw_clients import amqp_connection
 
-pytestmark = pytest.mark.e2e
-
 EXAMPLE = ROOT / "examples" / "submit_orders.py"
 REPLY_QUEUES = "SELECT queue_name FROM pgmq.meta WHERE queue_name LIKE 'ow\\_reply%'"
 

@@ -4,7 +4,6 @@ import re
 from contextlib import ExitStack
 
 import psycopg
-import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright import outbox
@@ -15,8 +14,6 @@ from tests.kit.servers.ports import reserve_ports
 from tests.kit.servers.prometheus import promtool, require_prometheus, running_prometheus, scrape
 from tests.kit.waiting import await_that
 from tests.system.deploy.monitoring_files import DASHBOARD_QUERIES, RULES
-
-pytestmark = pytest.mark.e2e
 
 ORDERS = 8
 ROLES = ("worker", "worker", "relay", "projector", "intake", "dlq-consumer")

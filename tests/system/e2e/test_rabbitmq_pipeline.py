@@ -15,8 +15,6 @@ from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import INTAKE, amqp_client
 
-pytestmark = pytest.mark.e2e
-
 ORDERS = 200
 QUEUES = [*(f"ow_{step}" for step in Step), INTAKE]
 TIMEOUT_S = 120.0

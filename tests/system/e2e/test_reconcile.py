@@ -5,13 +5,9 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-import pytest
-
 from tests.kit.program import Program, order_file
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 
 def tamper(simulator: Simulator, *statements: str) -> None:

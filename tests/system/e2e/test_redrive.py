@@ -5,12 +5,9 @@ import shlex
 import signal
 
 import psycopg
-import pytest
 
 from tests.kit.program import Program
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 INSERT_DEAD_LETTERS = """INSERT INTO dead_letters (kind, reason, origin, body, body_size, body_sha256, headers)
 SELECT 'message', 'gone', 'ow_orders', convert_to(n::text, 'UTF8'), length(n::text), n::text,

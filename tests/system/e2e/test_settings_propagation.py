@@ -15,8 +15,6 @@ from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.servers.etcd import REQUIRE_ETCD, EtcdCluster, find_etcd
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
-
 BOUND_S = 5.0
 UNUSED_GATEWAY = f"http://{CLOSED_ADDRESS}"  # never called, because no orders are submitted
 SETTINGS_APPLIED = '"settings in force"'  # logged after all worker components are updated

@@ -11,8 +11,6 @@ import pytest
 from tests.kit.program import COMMAND, ProcessResult, Program, assert_no_traceback, order_file, order_line
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
-
 
 def test_a_file_that_does_not_exist_is_a_usage_error(program: Program) -> None:
     result = program.call("submit", "nowhere.jsonl")

@@ -4,7 +4,6 @@ import json
 from contextlib import ExitStack
 
 import psycopg
-import pytest
 from opentelemetry.sdk.trace import TracerProvider
 
 from orderwright import Client, OrderProducer, outbox
@@ -13,8 +12,6 @@ from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.servers.otlp import otlp_receiver
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
-
-pytestmark = pytest.mark.e2e
 
 CHECKOUT = TracerProvider().get_tracer("checkout")
 SPANS = {"submit order", "risk risk", "payment authorize", "step allocate", "carrier label", "step label", "step close"}

@@ -9,8 +9,6 @@ from tests.kit.program import order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
-
 PAGE = Page("docs/how-to/warehouse.md")
 POSTER = [{"sku": "POSTER-A2", "quantity": 1, "amount": 500}]
 IN_THE_US = {

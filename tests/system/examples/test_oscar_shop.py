@@ -6,12 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
-
 from tests.kit.paths import ROOT
 
 
-@pytest.mark.slow
 def test_the_oscar_shop_submits_orders_and_receives_their_status(tmp_path, postgres_server, empty_database):
     project = shutil.copytree(ROOT / "examples/oscar_shop/shop", tmp_path / "shop").parent
     (project / "media").mkdir()

@@ -21,7 +21,7 @@ for former in (StoreUnavailable, Refusal, Accepted, AlreadyKnown, Refused, Order
     assert former is getattr(orderwright, former.__name__), former
 """
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("installed")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("installed")]
 
 
 def names(wheel: Path) -> set[str]:

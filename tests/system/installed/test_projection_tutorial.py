@@ -25,7 +25,7 @@ CAPTURED = "SELECT coalesce(sum((data #>> '{amount,amount}')::int), 0) FROM even
 REVENUE_FACTOR = f"""SELECT net / ({CAPTURED}
     AND position <= (SELECT position FROM checkpoints WHERE name = 'daily_revenue')) FROM total_revenue"""
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("installed")]
+pytestmark = pytest.mark.xdist_group("installed")
 
 
 @contextmanager

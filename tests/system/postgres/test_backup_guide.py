@@ -18,7 +18,7 @@ from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 
-pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("backup-guide")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("backup-guide")]
 
 GRANTS = "migrate grants --writer ow_writer --projector ow_projector --broker ow_broker"
 DEAD_LETTER = "INSERT INTO dead_letters (kind, reason) VALUES ('message', 'Poison: order A-9 is invalid')"

@@ -8,7 +8,7 @@ import pytest
 from tests.kit.postgres.backups import execute, run, run_script, shop
 from tests.kit.program import Program, order_file
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 
 @pytest.fixture

@@ -236,7 +236,6 @@ def test_grant_rejects_superusers_and_unknown_roles(database: str) -> None:
         grants.grant(database, {"writer": "nobody_of_that_name"})
 
 
-@pytest.mark.e2e
 def test_orders_complete_with_a_separate_login_per_process(
     tmp_path: Path, logins: Logins, simulator: Simulator
 ) -> None:

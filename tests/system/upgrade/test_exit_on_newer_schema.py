@@ -4,12 +4,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import psycopg
-import pytest
 
 from tests.kit.program import Program
 from tests.kit.servers.simulator import Simulator
-
-pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
 
 def test_lease_owners_exit_with_an_upgrade_message(database: str, simulator: Simulator, tmp_path: Path) -> None:

@@ -1,12 +1,8 @@
 """Test that the keys of the CLI's JSON output stay the same between releases, because users' scripts rely on them."""
 
-import pytest
-
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import SECOND_RELEASE, checkout_release
-
-pytestmark = pytest.mark.e2e
 
 COMMANDS = (
     *("orders list", "orders show A-0", "orders timeline A-0", "parcels list", "stock show"),

@@ -26,8 +26,6 @@ with OrderProducer.connect() as producer:
         print(producer.submit(line), flush=True)
 """
 
-pytestmark = [pytest.mark.e2e, pytest.mark.slow]
-
 
 @contextmanager
 def running_producer(old: Program) -> Iterator["subprocess.Popen[str]"]:

@@ -13,7 +13,7 @@ from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 
-pytestmark = pytest.mark.e2e
+pytestmark = pytest.mark.process
 
 FORMATS_WITH_CORRECTION = range(1, 8)
 CONVERT, RESTORE = GUIDE.shell_blocks_under("Older dumps")

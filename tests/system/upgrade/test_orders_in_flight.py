@@ -1,13 +1,10 @@
 """Upgrade a database whose orders the previous release left unfinished."""
 
 import psycopg
-import pytest
 
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import SECOND_RELEASE, STORED_FORMATS, checkout_release
-
-pytestmark = pytest.mark.e2e
 
 
 def run(program, command):

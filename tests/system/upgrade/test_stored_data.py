@@ -13,8 +13,6 @@ from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
 
-pytestmark = [pytest.mark.e2e, pytest.mark.slow]
-
 FOREIGN_ADDRESS = {
     "name": "Jürgen Łęcki",
     "street": "Weg 1",

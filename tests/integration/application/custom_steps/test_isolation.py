@@ -27,7 +27,7 @@ from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorke
 from orderwright.workers.step_worker import service_calls
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.process
 
 SETTINGS = {"broker_url": "memory://", "sweep_s": 0.1, "backoff_s": 0.01, "backoff_cap_s": 0.01, "retry_share": 1}
 ORDER = {

@@ -132,7 +132,6 @@ def test_a_replaced_consumer_cannot_move_the_checkpoint_back(subscription, store
     assert unread() == ""
 
 
-@pytest.mark.slow
 def test_a_killed_consumer_is_taken_over_at_its_current_event(subscription, monkeypatch):
     monkeypatch.setenv("ORDERWRIGHT_LEASE_S", "3")
     seen = []
@@ -150,7 +149,6 @@ def test_a_killed_consumer_is_taken_over_at_its_current_event(subscription, monk
     assert seen == ["B", "C"]
 
 
-@pytest.mark.slow
 def test_run_resumes_after_a_database_restart(make_postgres, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("ORDERWRIGHT_LEASE_S", "3")

@@ -93,7 +93,6 @@ def test_exception_in_a_child_is_raised_in_the_parent(tmp_path: Path) -> None:
     assert run.stored == IDS[:150]
 
 
-@pytest.mark.slow
 def test_submit_command_stores_a_large_file_in_order(database: str, tmp_path: Path) -> None:
     ids = [f"A{number}" for number in range(4000)]
     source = tmp_path / "orders.jsonl"

@@ -29,8 +29,6 @@ from tests.kit.lease_holder import NAME, prepare
 from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.slow
-
 LONG = timedelta(seconds=30)
 SHORT = timedelta(seconds=1.5)
 

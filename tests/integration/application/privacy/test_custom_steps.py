@@ -3,8 +3,6 @@
 from contextlib import closing
 from dataclasses import replace
 
-import pytest
-
 from orderwright import CustomStep, StepResult
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
@@ -27,7 +25,6 @@ STEPS = {
 }
 
 
-@pytest.mark.slow
 def test_step_data_is_encrypted_exported_and_erased(site):
     site.submit(site.order("A", "Ada Lovelace", customer_id="c1"))
     with closing(FaultyPostgres(site.database)) as store, closing(Shop(store, RecordingGateway())) as shop:

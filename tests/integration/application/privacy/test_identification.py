@@ -4,8 +4,6 @@ import json
 
 import pytest
 
-pytestmark = pytest.mark.slow
-
 
 def test_a_numeric_customer_id_does_not_match_another_persons_total_or_order_id(site):
     site.deliver(site.order("A", customer_id="2480"))

@@ -8,8 +8,6 @@ from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.intake.accept import KEY_TTL_S
 from orderwright.domain.errors import CommandRefused
 
-pytestmark = pytest.mark.slow
-
 
 def erase(runtime, meanwhile):
     eraser = replace(runtime.customers.eraser(Operator(by="test", reason="wish")), wait_for_key_expiry=meanwhile)

@@ -11,8 +11,6 @@ from psycopg.conninfo import make_conninfo
 from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEMA_1
 from tests.kit.docs.page import Page
 
-pytestmark = pytest.mark.slow
-
 PAGE = Page("docs/operations/personal-data.md")
 
 

@@ -12,8 +12,6 @@ from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.processes import intake
 from tests.kit.postgres.projections import catch_up
 
-pytestmark = pytest.mark.slow
-
 KEYS = "SELECT owner, cardinality(emails) FROM person_keys WHERE wrapped IS NOT NULL AND owner <> 'index' ORDER BY 1"
 BRUNO = "bruno@example.org"
 

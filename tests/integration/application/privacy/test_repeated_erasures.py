@@ -6,8 +6,6 @@ import pytest
 
 from orderwright.application.dead_letters.action_types import Operator
 
-pytestmark = pytest.mark.slow
-
 
 def repeat(site, **options):
     with site.runtime() as runtime:

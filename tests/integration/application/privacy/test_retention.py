@@ -1,9 +1,5 @@
 """`customers erase --older-than` applies a retention period."""
 
-import pytest
-
-pytestmark = pytest.mark.slow
-
 BACKDATE = """
 SET session_replication_role = replica;
 UPDATE events SET recorded_at = recorded_at - interval '100 days';

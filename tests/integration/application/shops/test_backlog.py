@@ -7,7 +7,7 @@ import pytest
 
 
 @pytest.mark.parametrize(
-    "count", [pytest.param(600, marks=pytest.mark.slow), pytest.param(10_000, marks=pytest.mark.night)]
+    "count", [pytest.param(600, marks=pytest.mark.process), pytest.param(10_000, marks=pytest.mark.night)]
 )
 def test_a_backlog_is_read_in_flat_memory_within_the_rate_limit(connect, count, monkeypatch):
     # The fake's bucket does not refill in real time, so the adapter must not count a pause of the machine.

@@ -17,7 +17,6 @@ from tests.kit.servers.fake_shop import is_report
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.e2e
 PAGE = Page("docs/how-to/connect-a-shop.md")
 SERVICES = 'warehouse_service = "manual"\ncarrier_service = "manual"\nrisk_service = "none"\nmail_service = "none"\n'
 

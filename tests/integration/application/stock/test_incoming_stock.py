@@ -107,7 +107,6 @@ def test_a_transfer_cannot_reuse_a_delivery_id_at_its_destination(shop):
         do(shop, TRANSFER)
 
 
-@pytest.mark.slow
 def test_a_killed_transfer_moves_nothing_and_can_be_repeated(shop, database, tmp_path):
     shop.receive("cup", 10)
     command = [

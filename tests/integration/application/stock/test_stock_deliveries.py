@@ -59,7 +59,6 @@ def test_concurrent_workers_and_repeats_give_one_parcel_per_order(shop):
     assert shop.stock("sku29").on_hand == 0
 
 
-@pytest.mark.slow
 def test_the_largest_delivery_is_planned_once(shop):
     delivery = backorder(shop, ["o1"], lines=MAX_DELIVERY_ITEMS)
     assert len(receive(shop, delivery).effect.stock) == MAX_DELIVERY_ITEMS
@@ -69,7 +68,6 @@ def test_the_largest_delivery_is_planned_once(shop):
     assert not shop.view("o1").order.to_plan()
 
 
-@pytest.mark.slow
 def test_a_killed_command_books_nothing_and_can_be_repeated(shop, database, tmp_path):
     backorder(shop, ["o1"], lines=2)
     (tmp_path / "in.csv").write_text("warehouse,sku,quantity\nnorth,sku0,1\nnorth,sku1,1\n")

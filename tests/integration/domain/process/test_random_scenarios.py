@@ -1,6 +1,5 @@
 """Seeded random scenarios. They are longer than the state machine test's and can be reproduced from the seed alone."""
 
-import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
@@ -10,7 +9,6 @@ from tests.kit.domain.random_orders import finish
 from tests.kit.domain.random_scenarios import WEIGHTS, dead_letter, retry, review_dead_letter, run_scenario, work
 
 
-@pytest.mark.slow
 @settings(max_examples=120, deadline=None, phases=[Phase.explicit, Phase.reuse, Phase.generate])
 @given(st.integers(0, 2**32))
 @example(90004725)  # a parcel ships during a reauthorization that is then declined

@@ -66,7 +66,6 @@ def test_an_amount_that_completes_a_known_sku_is_refused_with_both_ways_to_write
     assert parse_swap(f"1:CABLE:{end}:", currency, is_sku) == Swap(line=1, sku=f"CABLE:{end}")
 
 
-@pytest.mark.slow
 def test_an_order_is_edited_shown_and_found_by_its_new_sku(shop, database):
     def run(line, code=0):
         result = CliRunner().invoke(app, line.split(), env={"DATABASE_URL": database}, catch_exceptions=False)

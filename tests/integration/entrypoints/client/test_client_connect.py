@@ -24,7 +24,6 @@ def test_the_client_never_creates_a_database(tmp_path, monkeypatch):
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.slow
 def test_a_forked_child_does_not_stop_the_embedded_database(tmp_path):
     with embedded_server(tmp_path / ".orderwright"):
         pass

@@ -326,7 +326,6 @@ def test_a_blocked_call_times_out_and_the_client_recovers(client, database, monk
     assert client.get_order("1").status == "placed"
 
 
-@pytest.mark.slow
 def test_a_forked_child_reconnects_without_disturbing_its_parent(target):
     subprocess.run([sys.executable, "-c", FORKING_PROGRAM, json.dumps([target, document()])], check=True, timeout=100)
 

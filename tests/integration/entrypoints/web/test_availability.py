@@ -23,7 +23,7 @@ from tests.kit.program import Program
 from tests.kit.servers.stripe import signed
 from tests.kit.waiting import await_that
 
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("web-availability")]
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("web-availability")]
 
 SERVICE_TOKEN = "token of the warehouse"
 TIMEOUT_S = 15

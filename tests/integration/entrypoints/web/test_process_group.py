@@ -14,7 +14,7 @@ from tests.kit.program import Program
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.process
 
 
 def test_the_second_process_serves_requests_is_restarted_and_stops_with_the_first(database, tmp_path):

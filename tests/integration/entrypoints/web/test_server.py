@@ -126,7 +126,7 @@ def test_the_connection_limit_closes_the_longest_idle_connection_and_no_running_
             assert all(read_all(sock).endswith(b"done") for sock in (running, newer, late))
 
 
-@pytest.mark.slow
+@pytest.mark.process
 @pytest.mark.parametrize(("limit", "value"), [("MAX_QUEUED", 1), ("STALL_TIMEOUT_S", 0.2), ("QUEUE_TIMEOUT_S", 0.2)])
 def test_a_queue_limit_causes_503_and_the_refused_request_never_runs(
     start: Start, view: BlockedView, monkeypatch: pytest.MonkeyPatch, limit: str, value: float

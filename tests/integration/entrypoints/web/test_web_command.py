@@ -15,8 +15,6 @@ from orderwright.entrypoints.cli.registry import app
 from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.slow
-
 
 def web(database: str, *arguments: str, **settings: str) -> subprocess.Popen[str]:
     environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}

@@ -14,8 +14,6 @@ import pytest
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries, conda_forge, find_binaries, os_account
 
-pytestmark = pytest.mark.slow
-
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
 NOBODY = 65534
 

@@ -14,8 +14,6 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.integration.infrastructure.embedded.server_process import read_ownership, server_process
 from tests.kit.waiting import await_that
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:

@@ -7,7 +7,6 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import psycopg
-import pytest
 
 from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
@@ -21,8 +20,6 @@ with embedded_server(pathlib.Path(sys.argv[1])):
     print("in", flush=True)
     sys.stdin.read()
 """
-
-pytestmark = pytest.mark.slow
 
 
 @contextmanager

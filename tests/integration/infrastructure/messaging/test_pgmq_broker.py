@@ -261,7 +261,6 @@ class TestPgmqBroker(BrokerContract):
             publisher.publish([Outbound(queue=queue, body=b"1")])
             assert publisher.depth(queue) == 1
 
-    @pytest.mark.slow
     def test_reconnections_leak_neither_memory_nor_file_descriptors(self, broker: Broker, queue: str) -> None:
         sizes: list[tuple[int, int]] = []
         for _ in range(3):

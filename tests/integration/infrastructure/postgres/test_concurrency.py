@@ -109,7 +109,6 @@ def unrelated_transaction(dsn: str) -> Iterator[psycopg.Connection]:
         assert connection.info.transaction_status == psycopg.pq.TransactionStatus.INTRANS
 
 
-@pytest.mark.slow
 def test_a_reader_misses_nothing_while_writers_race_roll_back_and_are_killed(
     database: str, empty_database: str, store: PostgresStore, tmp_path: Path
 ) -> None:

@@ -8,8 +8,6 @@ import pytest
 
 from tests.kit.paths import ROOT
 
-pytestmark = pytest.mark.slow
-
 TIMEOUT = """
 import pytest
 from tests.kit.waiting import await_that
@@ -32,8 +30,9 @@ def test_hypothesis(number):
 """
 
 
-def run_pytest(folder, source, *arguments, seed=""):
-    (folder / "test_sample.py").write_text(source)
+def run_pytest(folder, source, *arguments, seed="", file="test_sample.py"):
+    (folder / file).parent.mkdir(parents=True, exist_ok=True)
+    (folder / file).write_text(source)
     command = [sys.executable, "-m", "pytest", "-p", "tests.conftest", "--retry-list=retry", *arguments]
     environment = {**os.environ, "PYTHONPATH": str(ROOT), "ORDERWRIGHT_TEST_SEED": seed}
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False).stdout
@@ -51,7 +50,7 @@ def test_any_other_failure_prevents_all_reruns(tmp_path, body):
 
 
 def test_a_unit_test_cannot_get_a_database(tmp_path):
-    output = run_pytest(tmp_path, "def test_it(request): request.getfixturevalue('database')", "-m", "unit")
+    output = run_pytest(tmp_path, "def test_it(database): pass", file="tests/unit/test_sample.py")
     assert "A unit test cannot use PostgreSQL" in output
 
 

@@ -58,7 +58,6 @@ def text(mail: EmailMessage) -> str:
     return str(mail.get_content())
 
 
-@pytest.mark.slow
 def test_dead_letter_is_reported_once_across_restarts_and_mail_outages(database: str) -> None:
     clock = Clock()
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:

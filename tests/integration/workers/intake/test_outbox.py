@@ -274,7 +274,6 @@ def test_async_psycopg_and_sqlalchemy_submit_in_their_transaction(connection, em
     assert [row[0] for row in rows(connection)] == ["A-0", "A-1"]
 
 
-@pytest.mark.e2e
 def test_the_guide_works_through_the_cli(tmp_path, database, empty_database):
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_OUTBOX_URL": empty_database})
     [finding] = [row for row in program.call("doctor", "--json").json() if row["check"] == "outbox"]

@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from datetime import timedelta
 from random import Random
 
-import pytest
-
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
@@ -97,7 +95,6 @@ class LowTrafficShop:
             self.seconds += ITERATION_S
 
 
-@pytest.mark.slow
 def test_orders_that_always_fail_become_dead_letters_while_others_are_served() -> None:
     shop = LowTrafficShop()
     shop.simulate(hours=1)

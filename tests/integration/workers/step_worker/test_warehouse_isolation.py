@@ -50,7 +50,6 @@ def is_picking(shop, *order_ids):
     return all(any(parcel.picking for parcel in shop.view(name).fulfillments.values()) for name in order_ids)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("dependency", "blocked"), [("warehouse:DE", "DE"), ("warehouse", "NO")])
 def test_an_open_breaker_leaves_only_its_own_picks_in_the_queue(shop, dependency, blocked):
     prepare(shop)
@@ -78,7 +77,6 @@ def test_an_open_breaker_leaves_only_its_own_picks_in_the_queue(shop, dependency
     }
 
 
-@pytest.mark.slow
 def test_a_hanging_service_takes_neither_all_threads_nor_all_job_slots(shop):
     class Hanging:
         def pick(self, request):

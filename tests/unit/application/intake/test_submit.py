@@ -213,7 +213,6 @@ class LargeInvalidFile:
         return self._chunk if self._remaining > 0 else b""
 
 
-@pytest.mark.integration
 def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
     """The peak includes allocations by other threads, so it is measured up to three times."""
 

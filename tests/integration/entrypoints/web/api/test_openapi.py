@@ -33,7 +33,7 @@ EXISTING_IDS = """
 @pytest.mark.parametrize(
     ("phases", "examples", "ids"),
     [
-        pytest.param("examples,fuzzing", 2, EXISTING_IDS, marks=pytest.mark.slow, id="short"),
+        pytest.param("examples,fuzzing", 2, EXISTING_IDS, id="short"),
         pytest.param("coverage", 1, EXISTING_IDS, marks=pytest.mark.night, id="boundary values"),
         pytest.param("fuzzing", 25, "", marks=pytest.mark.night, id="long"),
     ],

@@ -15,8 +15,6 @@ from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, order
 from orderwright.entrypoints.web.dashboard import application, custom_steps
 from tests.kit.web.browser import Browser, ParsedPage
 
-pytestmark = pytest.mark.slow
-
 
 def undo(order, key):
     if "undo-fails" in order.tags:

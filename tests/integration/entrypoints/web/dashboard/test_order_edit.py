@@ -75,7 +75,6 @@ def test_a_conflict_keeps_the_input_and_needs_a_new_review(shop, placed, admin):
     assert shop.view("1").order.editing.lines[0].sku == "lid"
 
 
-@pytest.mark.slow
 def test_invalid_input_is_shown_at_its_field(shop, admin):
     shop.place("1")
     for fields, name in (

@@ -195,7 +195,6 @@ def test_doctor_warns_about_a_dispute_until_it_closes(shop: PaidShop, stripe_acc
     assert shop.view("o1").payment.taken_back() == price()
 
 
-@pytest.mark.slow
 def test_webhook_is_retried_while_stripe_is_unavailable(
     shop: PaidShop, stripe_account: StripeAccount, web: Web
 ) -> None:

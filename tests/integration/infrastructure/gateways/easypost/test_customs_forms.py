@@ -72,7 +72,7 @@ def parcels(database, monkeypatch):
     return lambda *words: CliRunner().invoke(app, ["parcels", *words], env={"DATABASE_URL": database, "COLUMNS": "250"})
 
 
-@pytest.mark.parametrize("filed", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("filed", [False, True])
 def test_only_a_form_that_was_not_filed_is_listed_and_follows_the_label(account, place, parcels, filed):
     account.forms["commercial_invoice"] = filed
     account.faults["download"] += ["", "error_before"] * (not filed)  # the worker retries
@@ -83,7 +83,6 @@ def test_only_a_form_that_was_not_filed_is_listed_and_follows_the_label(account,
     assert len(account.bought()) == 1
 
 
-@pytest.mark.slow
 def test_the_forms_of_a_zpl_label_are_printed_separately(account, place, parcels):
     account.files["label"] = b"^XA^XZ"
     place()
@@ -93,7 +92,6 @@ def test_the_forms_of_a_zpl_label_are_printed_separately(account, place, parcels
     assert widths(parcels("forms", "--file", "-").stdout_bytes) == [LETTER_WIDTH]
 
 
-@pytest.mark.slow
 def test_a_form_that_cannot_be_downloaded_does_not_stop_the_label(account, place, parcels, monkeypatch):
     monkeypatch.setattr(carrier, "FORM_RETRY_PERIOD", timedelta(0))
     del account.files["commercial_invoice"]
@@ -103,7 +101,6 @@ def test_a_form_that_cannot_be_downloaded_does_not_stop_the_label(account, place
     assert "print the forms at the shipping provider" in parcels("forms").output
 
 
-@pytest.mark.slow
 def test_the_dashboard_marks_the_parcel_and_serves_its_forms(place, make_dashboard):  # noqa: F811 - a fixture
     place()
     dashboard = make_dashboard()
