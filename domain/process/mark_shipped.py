@@ -17,7 +17,7 @@ from orderwright.domain.process.core.context import (
     on_order,
     release,
     request_check,
-    require_placed,
+    warehouse_of,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
@@ -46,38 +46,45 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     Raises `CommandRefused` if the report does not match the parcel.
     """
     parcel = require_parcel(view, number)
-    bundles = require_placed(view).bundles
-    units = units_in(parcel.reportable_units(), with_current_lines(view, number, units))
+    bundles = view.placed.bundles
+    units = with_current_lines(view, number, units)
+    units = units_in(parcel.reportable_units(), units)
     left_out = _additions_left_out(view, number, units)
     units = add_units(units, left_out)
-    in_bundles = subtract_units(units, common_units(loose_components(bundles, units), _removed_alone(view, number)))
-    require_whole(bundles, in_bundles, ". If a part was left out, reship or refund that part afterward")
+
+    allowed_alone = common_units(loose_components(bundles, units), _removed_alone(view, number))
+    advice = ". If a part was left out, reship or refund that part afterward"
+    require_whole(bundles, subtract_units(units, allowed_alone), advice)
+
     changes: Changes = ()
     if parcel.has_left():
         _require_same_shipment(number, parcel, tracking, carrier, units)
-    elif units and not parcel.stood_down and (remaining := subtract_units(parcel.units, units)):
-        changes = _split(view, number, remaining, context)
-    shipped = record_shipped(
+    elif units and not parcel.stood_down:
+        remaining = subtract_units(parcel.units, units)
+        if remaining:
+            changes = _split(view, number, remaining, context)
+    changes += record_shipped(
         after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
     )
-    changes += shipped
-    unclaimed = subtract_units(left_out, units_of(view, view.returns.claimed(number)))
-    changes += request_check(view, number, "addition", unclaimed, context)
+
+    claimed = units_of(view, view.returns.claimed(number))
+    changes += request_check(view, number, "addition", subtract_units(left_out, claimed), context)
     return changes + _name_carrier(after(view, changes), number, context, by=by, carrier=carrier)
 
 
 def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> Sequence[Units]:
     """Translate the lines of a report that an edit has replaced by the same SKU, as on an older packing slip."""
     parcel = view.fulfillments[number]
-    origins = editing.origins(require_placed(view))
+    origins = editing.origins(view.placed)
     contents = () if parcel.stood_down else parcel.units
     claimed = units_of(view, view.returns.claimed(number))  # staff have found that the box lacked these
+    # Prefer a line of the current contents that has the same origin. Then accept any line that the parcel has had.
     for known, across_origins in ((contents, False), (parcel.reportable_units(), True)):
         replaced = common_units(view.order.edited_out, subtract_units(units, known))
-        before, current = editing.pair_by_sku(
-            origins, replaced, subtract_units(known, [*units, *claimed]), across_origins=across_origins
-        )
-        units = add_units(subtract_units(units, before), current) if before else units
+        unreported = subtract_units(known, [*units, *claimed])
+        old, current = editing.pair_by_sku(origins, replaced, unreported, across_origins=across_origins)
+        if old:
+            units = add_units(subtract_units(units, old), current)
     return units
 
 
@@ -91,7 +98,8 @@ def correct_tracking(
     if not has_other_tracking(parcel, tracking, carrier):
         return ()
     shown = parcel.as_shipped()
-    if not (tracking or (shown.tracking and shown.is_numbered)):
+    has_number = shown.tracking and shown.is_numbered
+    if not (tracking or has_number):
         raise CommandRefused(f"parcel {number} has no tracking number, so you must enter one", field="tracking")
     corrected = fulfillments.TrackingCorrected(
         tracking=tracking or shown.tracking or "", carrier=carrier or shown.carrier, by=by, at=context.now
@@ -102,15 +110,21 @@ def correct_tracking(
 def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier: str) -> bool:
     """Return whether a report names another tracking number or carrier than the recorded ones."""
     shown = parcel.as_shipped()
-    return tracking not in {"", shown.tracking} or carrier.casefold() not in {"", shown.carrier.casefold()}
+    is_other_number = tracking not in {"", shown.tracking}
+    is_other_carrier = carrier.casefold() not in {"", shown.carrier.casefold()}
+    return is_other_number or is_other_carrier
 
 
 def _removed_alone(view: OrderView, number: int) -> list[Units]:
     """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
-    parcel, bundles = view.fulfillments[number], require_placed(view).bundles
-    changed = {item.line for item in (*added_units(parcel), *loose_components(bundles, parcel.removed))}
-    lines = {line for bundle in bundles if not changed.isdisjoint(bundle.numbers()) for line in bundle.numbers()}
-    return [item for item in parcel.removed if item.line in lines]
+    parcel = view.fulfillments[number]
+    bundles = view.placed.bundles
+    changed_lines = {item.line for item in (*added_units(parcel), *loose_components(bundles, parcel.removed))}
+    lines_of_changed_bundles: set[int] = set()
+    for bundle in bundles:
+        if not changed_lines.isdisjoint(bundle.numbers()):
+            lines_of_changed_bundles.update(bundle.numbers())
+    return [item for item in parcel.removed if item.line in lines_of_changed_bundles]
 
 
 def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
@@ -119,12 +133,14 @@ def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) ->
     They belong to a bundle that left, or were recorded as shipped before staff were asked what the box contained. They
     stay recorded as shipped, and a check asks a person to reship or refund them.
     """
+    if not units:
+        return ()
     parcel = view.fulfillments[number]
-    is_answer = parcel.has_left() and questioned_units(view, number, "shortage", "removal")
     omitted = subtract_units(parcel.shipped_units(), units)
-    if not is_answer:
-        omitted = common_units(omitted, rest_of_bundles(require_placed(view).bundles, units))
-    return common_units(omitted, added_units(parcel)) if units else ()
+    answers_check = parcel.has_left() and questioned_units(view, number, "shortage", "removal")
+    if not answers_check:
+        omitted = common_units(omitted, rest_of_bundles(view.placed.bundles, units))
+    return common_units(omitted, added_units(parcel))
 
 
 def _name_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:
@@ -146,7 +162,8 @@ def _require_same_shipment(
             "example because the carrier scanned its label. If units were left out of the parcel, refund or "
             "reship those units"
         )
-    if parcel.sent_anyway and not parcel.sent and subtract_units(units, parcel.shipped_units()):
+    is_from_earlier_release = parcel.sent_anyway and not parcel.sent
+    if is_from_earlier_release and subtract_units(units, parcel.shipped_units()):
         raise CommandRefused(
             f"parcel {number} was recorded by an earlier version, which did not deduct its stock, so you cannot add "
             "units to it; correct the stock instead",
@@ -164,27 +181,26 @@ def _require_same_shipment(
 
 def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: Context) -> Changes:
     """Move the remaining units and their stock to a new parcel. If the order is blocked, they are planned later."""
-    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    warehouse = parcel.created.warehouse if parcel.created else ""
-    new_assignment = orders.Assignment(
-        fulfillment_id=fulfillment_id(view.order_id, max(view.fulfillments) + 1),
-        warehouse=warehouse,
-        units=remaining,
-    )
-    reduced = orders.ReduceAssignment(fulfillment_id=parcel_id, units=remaining, at=context.now)
-    planned = orders.PlanFulfillment(
-        assignments=(new_assignment,), backorders=view.order.backorders, missing=(), at=context.now
-    )
     order = view.order
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
+    warehouse = warehouse_of(parcel)
     is_changing = order.cancelling or order.editing or order.awaits_added_units
-    blocked = order.holds or is_changing or failures(view, context.policy)
-    removal: fulfillments.FulfillmentCommand = fulfillments.SplitOff(units=remaining, at=context.now)
+    is_blocked = order.holds or is_changing or failures(view, context.policy)
+
     if remaining == parcel.units and not parcel.pick:  # it left with only units that had been removed from it
-        removal = fulfillments.StandDown(reason="left with other units", at=context.now)
-    changes = on_fulfillment(view, number, removal)
-    changes += on_order(view, reduced) if blocked else on_order(view, reduced, planned)
-    changes += release(warehouse, parcel_id, remaining, context)
-    if blocked:
-        return changes
+        changes = on_fulfillment(view, number, fulfillments.StandDown(reason="left with other units", at=context.now))
+    else:
+        changes = on_fulfillment(view, number, fulfillments.SplitOff(units=remaining, at=context.now))
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=remaining, at=context.now)
+    if is_blocked:
+        changes += on_order(view, reduce)
+        return changes + release(warehouse, parcel_id, remaining, context)
+
+    new_id = fulfillment_id(view.order_id, max(view.fulfillments) + 1)
+    assignment = orders.Assignment(fulfillment_id=new_id, warehouse=warehouse, units=remaining)
+    plan = orders.PlanFulfillment(assignments=(assignment,), backorders=order.backorders, missing=(), at=context.now)
     setup = WarehouseSetup.of(parcel.created) if parcel.created else WarehouseSetup()
-    return changes + create_parcel(view, new_assignment, setup, context)
+    changes += on_order(view, reduce, plan)
+    changes += release(warehouse, parcel_id, remaining, context)
+    return changes + create_parcel(view, assignment, setup, context)

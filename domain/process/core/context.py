@@ -303,6 +303,11 @@ def take_sku(units: Sequence[Units], sku: str, quantity: int) -> tuple[Units, ..
     return tuple(taken)
 
 
+def warehouse_of(parcel: fulfillments.Fulfillment) -> str:
+    """Return the ID of the parcel's warehouse. It is empty for digital goods."""
+    return parcel.created.warehouse if parcel.created else ""
+
+
 def parcel_stock(view: OrderView, number: int) -> set[str]:
     """Return the stock streams of a parcel's SKUs, including removed ones, which could still leave in it."""
     parcel = view.fulfillments.get(number)

@@ -1,8 +1,14 @@
 """Record that a parcel has left, as reported by staff, a warehouse service or a carrier's scan.
 
-What physically happened takes precedence over the plan. Units that left although they were cancelled or removed from
-the parcel are recorded as surplus and deducted from the stock. `surplus_acceptance.py` decides what follows. Where
-the report cannot show what left or whether the stock is right, a person is asked to check.
+Usually the parcel left as planned, and its allocated stock is deducted. The rest of this module handles a parcel that
+staff had already packed when a cancellation, an edit or a write-off changed it. Such a box can differ from the records,
+and what physically happened takes precedence:
+
+- Units that left although they had been removed from the parcel are "unplanned". They have no allocation, so this module
+  deducts them separately. `surplus_acceptance.py` then decides whether the customer pays for them.
+- Each change to a packed parcel has opened a "check", which asks staff what the box contains. A report that lists the
+  units answers those checks. After a report without units, such as a carrier's scan, the contents stay in doubt.
+- If the stock may be wrong afterward, a new check asks staff to count it.
 """
 
 from collections.abc import Sequence
@@ -26,8 +32,8 @@ from orderwright.domain.process.core.context import (
     on_stock,
     parcel_stock,
     request_check,
-    require_placed,
     take_sku,
+    warehouse_of,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
@@ -50,41 +56,56 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
     carrier: str,
     units: Sequence[Units] = (),
 ) -> Changes:
-    """Mark the parcel as shipped and deduct its stock. Raises `CommandRefused`.
+    """Mark the parcel as shipped, deduct its stock, and answer its open checks. Raises `CommandRefused`.
 
-    `units` is everything that left, which includes the planned contents. It defaults to the parcel's latest contents.
+    `units` is everything that left, which includes the planned contents. It is empty if the report lists no units. The
+    parcel then counts as shipped with its latest contents.
     """
     parcel = require_parcel(view, number)
-    if moved := _move_to_successors(view, _unplanned_units(parcel, units), number, context):
-        changes = on_fulfillment(view, number, fulfillments.Record(event=moved))
-        units = moved.apply_to(tuple(units))
-        shipment = record_shipped(
-            after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
-        )
-        return changes + shipment
+    unplanned = _unplanned_units(parcel, units)
+
+    # If an edit has given some of the units new line numbers, record that first and start again with those numbers.
+    if renumbering := _renumber_after_edits(view, number, unplanned, context):
+        changes = on_fulfillment(view, number, fulfillments.Record(event=renumbering))
+        view = after(view, changes)
+        units = renumbering.apply_to(tuple(units))
+        return changes + record_shipped(view, number, context, by=by, tracking=tracking, carrier=carrier, units=units)
+
     if not parcel.needs_label() and tracking == pickup_reference(view, number):
         tracking = ""  # the warehouse service repeated the value from the request
-    unplanned = _unplanned_units(parcel, units)
     report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now, unplanned=unplanned)
     changes = on_fulfillment(view, number, report)
-    if not (parcel.has_left() or parcel.stood_down):
-        changes += _ship_allocated(view, number, by, context)
+
+    has_allocation = not (parcel.has_left() or parcel.stood_down)
+    if has_allocation:
+        changes += deduct_allocated(view, number, context)
+        changes += _release_label_hold(view, number, by, context)
     if unplanned and not parcel.is_untracked():
         changes += _deduct_unplanned(view, number, unplanned, by, context)
-    if not parcel.checks or not (changes or units):
+
+    adds_nothing = not changes and not units  # a repeated report without units
+    if not parcel.checks or adds_nothing:
         return changes
     shipped = after(view, changes)
-    questioned = questioned_units(view, number, "shortage", "removal")
-    in_doubt = subtract_units(questioned, unplanned)
-    if parcel.stood_down:  # its last units may be other units of a questioned line
-        in_doubt = common_units(questioned, subtract_units(parcel.removed, unplanned))
-    in_doubt += questioned_units(shipped, number, "addition")
-    return changes + _answer_checks(view, shipped, number, by, context, in_doubt=() if units else in_doubt)
+    in_doubt = () if units else _units_in_doubt(view, shipped, number, unplanned)
+    if in_doubt:
+        return changes + _hold_if_units_may_ship_twice(shipped, number, in_doubt, context)
+    return changes + _confirm_contents(view, shipped, number, by, context)
+
+
+def deduct_allocated(view: OrderView, number: int, context: Context) -> Changes:
+    """Deduct the units that are allocated to the parcel from the stock on hand."""
+    shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number))
+    changes: Changes = ()
+    for stream in sorted(parcel_stock(view, number)):
+        changes += on_stock(context, stream, shipped)
+    return changes
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
+    """Return a parcel of physical goods. Raises `CommandRefused` for any other number."""
     parcel = view.fulfillments.get(number)
-    if parcel is None or parcel.created is None or not parcel.created.warehouse:
+    if parcel is None or not warehouse_of(parcel):
         raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
     return parcel
 
@@ -101,37 +122,56 @@ def pickup_reference(view: OrderView, number: int) -> str:
 
 
 def _unplanned_units(parcel: fulfillments.Fulfillment, reported: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the units that left, but that are neither planned for the parcel nor already recorded as shipped."""
     if parcel.has_left():
         return subtract_units(reported, parcel.shipped_units())
-    return tuple(reported or parcel.last_units) if parcel.stood_down else subtract_units(reported, parcel.units)
+    if not parcel.stood_down:
+        return subtract_units(reported, parcel.units)
+    # Nothing is planned for a cancelled parcel.
+    return tuple(reported) if reported else parcel.last_units
 
 
-def _move_to_successors(
-    view: OrderView, unplanned: Sequence[Units], number: int, context: Context
+def _renumber_after_edits(
+    view: OrderView, number: int, unplanned: Sequence[Units], context: Context
 ) -> fulfillments.UnitsRenumbered | None:
-    """Give unplanned units the line that later edits made of theirs, if the order still has to ship that SKU."""
+    """Return the event that moves unplanned units from their old lines to the lines that edits made of them, if any.
+
+    For example, staff pack a lamp as line 1. One edit swaps it for a vase, and another swaps the vase back, so the lamp
+    is now line 3. If the box leaves, its lamp must count as line 3, or the order would ship a second lamp.
+    """
     if not (unplanned and view.order.edited_out):
         return None
-    placed = require_placed(view)
-    to_ship = open_units(view.order, view.handed_over() | {fulfillment_id(view.order_id, number)})
-    replaced = common_units(subtract_units(unplanned, to_ship), view.order.edited_out)
-    covered = [*unplanned, *(item for units in owed_surplus(view).values() for item in units)]
-    origins, successors = editing.origins(placed), subtract_units(to_ship, covered)
-    matched = editing.pair_by_sku(origins, replaced, successors, across_origins=False)[1]
-    whole = subtract_units(matched, loose_components(placed.bundles, matched))
-    before, current = editing.pair_by_sku(origins, replaced, whole, across_origins=False)
-    moved = fulfillments.UnitsRenumbered(before=before, after=current, were_removed=True, at=context.now)
-    return moved if before else None
+    placed = view.placed
+    origins = editing.origins(placed)
+    to_ship = _to_ship_in_other_parcels(view, number)
+
+    # The old lines: units in the box that the order does not need under these numbers, because an edit removed them.
+    not_needed = subtract_units(unplanned, to_ship)
+    old_units = common_units(not_needed, view.order.edited_out)
+
+    # The new lines: units that the order still needs, and that no unplanned units of any box cover yet.
+    uncovered = subtract_units(to_ship, unplanned)
+    for surplus in owed_surplus(view).values():
+        uncovered = subtract_units(uncovered, surplus)
+    _, new_units = editing.pair_by_sku(origins, old_units, uncovered, across_origins=False)
+    new_units = subtract_units(new_units, loose_components(placed.bundles, new_units))  # a bundle ships only whole
+
+    old_units, new_units = editing.pair_by_sku(origins, old_units, new_units, across_origins=False)
+    if not old_units:
+        return None
+    return fulfillments.UnitsRenumbered(before=old_units, after=new_units, were_removed=True, at=context.now)
 
 
-def _ship_allocated(view: OrderView, number: int, by: str, context: Context) -> Changes:
-    changes: Changes = ()
-    for stream in sorted(parcel_stock(view, number)):
-        shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number))
-        changes += on_stock(context, stream, shipped)
-    if HoldReason.SHIPPING_LABEL in view.order.holds and _parcels_without_labels(view) == [number]:
-        changes += on_order(view, orders.ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=context.now))
-    return changes
+def _to_ship_in_other_parcels(view: OrderView, number: int) -> tuple[Units, ...]:
+    """Return the units that the order still has to ship once this parcel has left."""
+    return open_units(view.order, view.handed_over() | {fulfillment_id(view.order_id, number)})
+
+
+def _release_label_hold(view: OrderView, number: int, by: str, context: Context) -> Changes:
+    """Release the hold for a rejected or voided label, if the parcel that left was the only one with that problem."""
+    if HoldReason.SHIPPING_LABEL not in view.order.holds or _parcels_without_labels(view) != [number]:
+        return ()
+    return on_order(view, orders.ReleaseHold(reason=HoldReason.SHIPPING_LABEL, note="", by=by, at=context.now))
 
 
 def _parcels_without_labels(view: OrderView) -> list[int]:
@@ -144,48 +184,91 @@ def _parcels_without_labels(view: OrderView) -> list[int]:
 
 
 def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by: str, context: Context) -> Changes:
-    """Ship units that have no allocation. Those that were written off are added back first: they were not lost."""
-    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    found = common_units(units, subtract_units(parcel.missing, parcel.intact + parcel.sent))
+    """Deduct units that left without an allocation, and ask staff to check wherever the stock may be wrong.
+
+    Units that were written off from this parcel were never lost, so their write-off is reversed first. Only unallocated
+    stock can be deducted, because the rest belongs to other parcels.
+    """
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
+    written_off = subtract_units(parcel.missing, parcel.intact + parcel.sent)
+    found = common_units(units, written_off)
+    reason = f"written off, but shipped in {decode_id(parcel_id)}"
+
     changes: Changes = ()
     undeducted: list[Units] = []
-    written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=context.now)
-    recounted = set()
     for sku, quantity in sorted(by_sku(units).items()):
-        stream = stock_stream(parcel.created.warehouse if parcel.created else "", sku)
-        counted_at = context.stock[stream].counted_at
-        if counted_at and counted_at > written_off_at:
-            recounted.add(sku)
-        reason = f"written off, but shipped in {decode_id(parcel_id)}"
+        stream = stock_stream(warehouse_of(parcel), sku)
         reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
         changes += on_stock(context, stream, reversal)
-        if deducted := min(quantity, context.stock[stream].unallocated()):
+        deducted = min(quantity, context.stock[stream].unallocated())
+        if deducted:
             allocate = stocks.Allocate(fulfillment_id=parcel_id, order_id=view.order_id, quantity=deducted)
             changes += on_stock(context, stream, allocate, stocks.ConfirmShipped(fulfillment_id=parcel_id))
         undeducted += take_sku(units, sku, quantity - deducted)
-    # Only an open check without a later count shows that nobody has corrected the stock. Unbilled units are listed anyway.
-    replacing = common_units(subtract_units(units, found), open_units(view.order, view.handed_over() | {parcel_id}))
-    uncorrected = [item for item in questioned_units(view, number, "shortage") if item.sku not in recounted]
-    doubtful = (*subtract_units(found, uncorrected), *replacing)
+
+    doubtful = _doubtful_deductions(view, number, units, found, context)
     changes += request_check(view, number, "undeducted", undeducted, context)
-    return changes + request_check(view, number, "deduction", subtract_units(doubtful, undeducted), context)
+    changes += request_check(view, number, "deduction", subtract_units(doubtful, undeducted), context)
+    return changes
 
 
-def _answer_checks(
-    before: OrderView, view: OrderView, number: int, by: str, context: Context, *, in_doubt: Sequence[Units]
-) -> Changes:
-    """Confirm the contents. If they are still in doubt, hold the order while it would ship those units again."""
-    if in_doubt:
-        to_ship = open_units(view.order, view.handed_over())
-        if not common_units(common_units(in_doubt, questioned_units(view, number, "shortage")), to_ship):
-            return ()
-        note = f"parcel {number} may have contained units that were written off"
-        hold = orders.PlaceHold(reason=UNKNOWN_CONTENTS, note=note, by=_HOLDER, at=context.now)
-        return () if view.order.is_ending() else on_order(view, hold)
-    if not questioned_units(view, number, *CONTENT_CAUSES):
+def _doubtful_deductions(
+    view: OrderView, number: int, unplanned: Sequence[Units], found: Sequence[Units], context: Context
+) -> tuple[Units, ...]:
+    """Return the unplanned units whose stock staff may already have corrected. `found` had been written off."""
+    parcel = view.fulfillments[number]
+    written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=context.now)
+    recounted_skus = set()
+    for item in unplanned:
+        counted_at = context.stock[stock_stream(warehouse_of(parcel), item.sku)].counted_at
+        if counted_at and counted_at > written_off_at:
+            recounted_skus.add(item.sku)
+
+    # Only an open check without a later count shows that nobody has corrected a write-off.
+    uncorrected = [item for item in questioned_units(view, number, "shortage") if item.sku not in recounted_skus]
+    maybe_corrected = subtract_units(found, uncorrected)
+
+    # A count may have missed the other units. Those that the order does not need are listed as unbilled anyway.
+    others = subtract_units(unplanned, found)
+    still_needed = common_units(others, _to_ship_in_other_parcels(view, number))
+    return maybe_corrected + still_needed
+
+
+def _units_in_doubt(
+    before: OrderView, shipped: OrderView, number: int, unplanned: Sequence[Units]
+) -> tuple[Units, ...]:
+    """Return the units that may or may not have been in the box, after a report that lists no units.
+
+    `before` and `shipped` are the order before and after the report. The `unplanned` units count as having left.
+    """
+    parcel = before.fulfillments[number]
+    questioned = questioned_units(before, number, "shortage", "removal")
+    if parcel.stood_down:  # `unplanned` are its last contents, which may be other units of a questioned line
+        removed = common_units(questioned, subtract_units(parcel.removed, unplanned))
+    else:
+        removed = subtract_units(questioned, unplanned)
+    added = questioned_units(shipped, number, "addition")
+    return removed + added
+
+
+def _hold_if_units_may_ship_twice(view: OrderView, number: int, in_doubt: Sequence[Units], context: Context) -> Changes:
+    """Hold the order if it would send replacements for written-off units that may have been in the box."""
+    written_off = common_units(in_doubt, questioned_units(view, number, "shortage"))
+    to_ship = open_units(view.order, view.handed_over())
+    if not common_units(written_off, to_ship) or view.order.is_ending():
         return ()
-    confirmed = fulfillments.Record(event=fulfillments.ContentsConfirmed(by=by, at=context.now))
-    changes = on_fulfillment(view, number, confirmed)
-    if left_with_unknown_contents(before) == [number] and is_held_for_unknown_contents(view):
-        changes += on_order(view, orders.ReleaseHold(reason=UNKNOWN_CONTENTS, note="", by=by, at=context.now))
+    note = f"parcel {number} may have contained units that were written off"
+    return on_order(view, orders.PlaceHold(reason=UNKNOWN_CONTENTS, note=note, by=_HOLDER, at=context.now))
+
+
+def _confirm_contents(before: OrderView, shipped: OrderView, number: int, by: str, context: Context) -> Changes:
+    """Close the checks of the parcel's contents. Release the order if it was held only because they were unknown."""
+    if not questioned_units(shipped, number, *CONTENT_CAUSES):
+        return ()
+    confirmed = fulfillments.ContentsConfirmed(by=by, at=context.now)
+    changes = on_fulfillment(shipped, number, fulfillments.Record(event=confirmed))
+    was_last_unknown = left_with_unknown_contents(before) == [number]
+    if was_last_unknown and is_held_for_unknown_contents(shipped):
+        changes += on_order(shipped, orders.ReleaseHold(reason=UNKNOWN_CONTENTS, note="", by=by, at=context.now))
     return changes

@@ -1,6 +1,5 @@
 """Find the open requests to check a parcel or the stock, and explain them to an operator."""
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
@@ -18,8 +17,9 @@ from orderwright.domain.process.core.check_requests import (
     questioned_units,
     total_units,
 )
+from orderwright.domain.process.core.context import by_sku, warehouse_of
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.surplus import unbilled_surplus
+from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
 from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
 
 
@@ -41,7 +41,8 @@ def open_checks(view: OrderView, number: int) -> Iterator[Check]:
 
     If the parcel needs repacking, `explain_repacking` replaces the checks of its contents.
     """
-    parcel, changes = view.fulfillments[number], dict[int, CheckRequested]()
+    parcel = view.fulfillments[number]
+    changes: dict[int, CheckRequested] = {}
     for ordinal, request in open_requests(view, number):
         if request.cause in CONTENT_CAUSES and parcel.needs_repacking():
             continue
@@ -49,10 +50,16 @@ def open_checks(view: OrderView, number: int) -> Iterator[Check]:
             changes[ordinal] = request
         else:
             yield Check(check_key(number, ordinal), number, request)
-    if changes:
-        removed, added = (total_units(changes.values(), cause) for cause in CHANGE_CAUSES)
-        merged = replace(changes[max(changes)], cause="removal" if removed else "addition", units=removed or added)
-        yield Check(check_key(number, min(changes), max(changes)), number, merged, added if removed else ())
+    if not changes:
+        return
+    key = check_key(number, min(changes), max(changes))
+    latest = changes[max(changes)]
+    removed = total_units(changes.values(), "removal")
+    added = total_units(changes.values(), "addition")
+    if removed:
+        yield Check(key, number, replace(latest, cause="removal", units=removed), added)
+    else:
+        yield Check(key, number, replace(latest, cause="addition", units=added))
 
 
 def is_packed(view: OrderView, number: int) -> bool:
@@ -63,7 +70,8 @@ def is_packed(view: OrderView, number: int) -> bool:
 
 def shipping_notice(view: OrderView, number: int) -> str:
     """Say what contradicts a shipment that has just been reported."""
-    parcel, notices = view.fulfillments[number], []
+    parcel = view.fulfillments[number]
+    notices = []
     left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
     if lacking := charged_but_lacking(view, number):
         notices.append(f"parcel {number} lacked {format_units(lacking)}, which you must reship or refund as lost")
@@ -73,17 +81,20 @@ def shipping_notice(view: OrderView, number: int) -> str:
         notices.append(f"parcel {number} was last packed with other units: {format_units(parcel.packed)}")
     elif parcel.has_old_label():
         notices.append(f"the label or address of parcel {number} was replaced after it was packed")
-    return "; ".join([*notices, "the order is on hold"] if view.order.holds else notices)
+    if view.order.holds:
+        notices.append("the order is on hold")
+    return "; ".join(notices)
 
 
 def packing_notice(view: OrderView, units: Sequence[Units]) -> str:
     """Name the packed parcels that a change to these units can affect. Without units, name all of them."""
-    return "; ".join(
-        f"parcel {number} is already packed, so staff must repack or unpack it if it changes"
-        for number, parcel in view.fulfillments.items()
-        if parcel.packed and not (parcel.has_left() or parcel.stood_down)
-        if not units or common_units(parcel.units, units)
-    )
+    notices = []
+    for number, parcel in view.fulfillments.items():
+        is_waiting = parcel.packed and not (parcel.has_left() or parcel.stood_down)
+        is_affected = not units or common_units(parcel.units, units)
+        if is_waiting and is_affected:
+            notices.append(f"parcel {number} is already packed, so staff must repack or unpack it if it changes")
+    return "; ".join(notices)
 
 
 def left_with_unknown_contents(view: OrderView) -> list[int]:
@@ -101,7 +112,9 @@ def unbilled_key(view: OrderView, number: int) -> str:
     """Return the key of the item for a parcel's unpaid goods. It changes when staff report more of them."""
     parcel = view.fulfillments[number]
     first_sent = add_units((), parcel.sent_report.units) if parcel.sent_report else ()
-    return f"unbilled-{number}" + ("" if parcel.sent == first_sent else f"-{by_line(parcel.sent).total()}")
+    if parcel.sent == first_sent:
+        return f"unbilled-{number}"
+    return f"unbilled-{number}-{by_line(parcel.sent).total()}"
 
 
 def added_units(parcel: Fulfillment) -> tuple[Units, ...]:
@@ -116,15 +129,18 @@ def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
     check does not compensate the customer, so its units still count.
     """
     parcel = view.fulfillments[number]
-    return (
-        _claimable(view, number, total_units(parcel.checks[parcel.confirmed :], "addition")) if parcel.confirmed else ()
-    )
+    if not parcel.confirmed:
+        return ()
+    omitted = total_units(parcel.checks[parcel.confirmed :], "addition")
+    return _claimable(view, number, omitted)
 
 
 def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause
     """Return the problem, the next step in words, and its actions."""
-    number, units, parcel = check.parcel, format_units(check.request.units), view.fulfillments[check.parcel]
-    warehouse = parcel.created.warehouse if parcel.created else ""
+    number = check.parcel
+    parcel = view.fulfillments[number]
+    warehouse = warehouse_of(parcel)
+    units = format_units(check.request.units)
     dismiss = Action(ActionName.DISMISS, view.order_id, item=check.key)
     report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
     report_if_left = replace(report, when=Condition.PARCEL_LEFT)
@@ -152,10 +168,12 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
             if _awaits_charge(view, check):
                 return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
-            claims, counts = _claims(view, check), recounts(warehouse, check.request.units)
+            claims = _claims(view, check)
+            counts = recounts(warehouse, check.request.units)
             if charged_but_lacking(view, number):
                 problem = f"Parcel {number} has shipped without {units}, for which the customer is charged"
-                return problem, _LACKING_ACTION, (*(replace(claim, when=None) for claim in claims), dismiss, *counts)
+                certain_claims = [replace(claim, when=None) for claim in claims]
+                return problem, _LACKING_ACTION, (*certain_claims, dismiss, *counts)
             return problem, _SHIPPED_ADDITION_ACTION, (dismiss, *claims, *counts)
         case "addition":
             problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
@@ -184,11 +202,8 @@ def recounts(warehouse: str, units: Sequence[Units]) -> list[Action]:
 
 def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:
     """Return one action per SKU. All of them apply, each if its SKU's stock is wrong."""
-    quantities = Counter[str]()
-    for item in units:
-        quantities[item.sku] += item.quantity
     action = Action(name, warehouse=warehouse, when=Condition.STOCK_IS_WRONG, then_dismiss=True)
-    return [replace(action, sku=sku, quantity=quantity) for sku, quantity in quantities.items()]
+    return [replace(action, sku=sku, quantity=quantity) for sku, quantity in by_sku(units).items()]
 
 
 def _awaits_charge(view: OrderView, check: Check) -> bool:
@@ -199,11 +214,10 @@ def _awaits_charge(view: OrderView, check: Check) -> bool:
 
 def _claimable(view: OrderView, number: int, units: Sequence[Units]) -> tuple[Units, ...]:
     """Return those of the added units that are charged and in no claim."""
-    claimed = view.returns.claimed(number)
+    claimed = units_without_skus(view.returns.claimed(number))
     parcel = view.fulfillments[number]
     charged = common_units(added_units(parcel), parcel.units) if parcel.handed_over else ()
-    unclaimed = subtract_units(charged, [Units(line=line, sku="", quantity=n) for line, n in claimed.items()])
-    return common_units(units, unclaimed)
+    return common_units(units, subtract_units(charged, claimed))
 
 
 def _claims(view: OrderView, check: Check) -> list[Action]:
@@ -233,8 +247,11 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Act
     if parcel.stood_down:
         problem = f"Parcel {number} is packed with {format_units(parcel.packed)}, but was cancelled"
         return problem, f"Unpack it, put the units back, and record that on the Pack page. {_IF_IT_LEFT}", actions
-    surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
-    steps = [f"{verb} {format_units(units)}" for verb, units in (("take out", surplus), ("put in", lacking)) if units]
+    steps = []
+    if surplus := subtract_units(parcel.packed, parcel.units):
+        steps.append(f"take out {format_units(surplus)}")
+    if lacking := subtract_units(parcel.units, parcel.packed):
+        steps.append(f"put in {format_units(lacking)}")
     problem = f"Parcel {number} changed after it was packed: {' and '.join(steps) or 'replace its label'}"
     return problem, f"Repack it and scan its items again on the Pack page, or unpack it. {_REPACK_END}", actions
 

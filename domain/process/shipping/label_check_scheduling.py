@@ -20,11 +20,13 @@ def poll_ordinals(view: OrderView, number: int) -> list[int]:
     if parcel.handed_over or parcel.sent_anyway:
         return []
     by_staff = parcel.created is not None and parcel.created.sender == "person"
-    return [
-        label_poll_ordinal(index)
-        for index, label in enumerate(parcel.voidable_labels)
-        if (by_staff or parcel.uses_label(label)) and not _is_finished(view, number, label_poll_ordinal(index))
-    ]
+    ordinals = []
+    for index, label in enumerate(parcel.voidable_labels):
+        ordinal = label_poll_ordinal(index)
+        may_be_used = by_staff or parcel.uses_label(label)
+        if may_be_used and not _is_finished(view, number, ordinal):
+            ordinals.append(ordinal)
+    return ordinals
 
 
 def final_check_ordinal(view: OrderView, number: int) -> int | None:
@@ -45,7 +47,8 @@ def final_check_ordinal(view: OrderView, number: int) -> int | None:
 
 def awaits_reallocation(view: OrderView, number: int) -> bool:
     """Return whether a write-off took units from the packed parcel, and the order has not been planned since."""
-    return view.order.planned_at is None and any(c.cause == "shortage" for c in view.fulfillments[number].checks)
+    checks = view.fulfillments[number].checks
+    return view.order.planned_at is None and any(check.cause == "shortage" for check in checks)
 
 
 def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from orderwright.domain.fulfillment import ParcelDetailsSet
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside import BuyLabel
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.shipping import CustomsEntry, ParcelDetails, ParcelItem
 from orderwright.domain.values import Money, OrderLine, Units
@@ -30,18 +29,30 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
     A return or replacement reuses what staff entered for earlier parcels: the customs data of the same SKUs, and the
     weight and size of a parcel with the same contents. `details` takes precedence.
     """
-    placed = require_placed(view)
+    placed = view.placed
     lines = {line.number: line for line in placed.lines}
-    weight_g, size_cm, customs = 0, None, dict[int, CustomsEntry]()
-    for earlier in shipped_parcel_details(view) if is_return else _inherited_details(view):
+    weight_g = 0
+    size_cm = None
+    customs: dict[int, CustomsEntry] = {}
+    earlier_parcels = shipped_parcel_details(view) if is_return else _inherited_details(view)
+    for earlier in earlier_parcels:
         same_sku = {item.line for item in earlier.units if item.line in lines and lines[item.line].sku == item.sku}
         customs |= {entry.line: entry for entry in earlier.customs if entry.line in same_sku}
         if set(earlier.units) == set(units):
-            weight_g, size_cm = earlier.weight_g or weight_g, earlier.size_cm or size_cm
+            weight_g = earlier.weight_g or weight_g
+            size_cm = earlier.size_cm or size_cm
     if details:
         customs |= {entry.line: entry for entry in details.customs}
-        weight_g, size_cm = details.weight_g or weight_g, details.size_cm or size_cm
-    currency, values = placed.total.currency, placed.customs_values()
+        weight_g = details.weight_g or weight_g
+        size_cm = details.size_cm or size_cm
+
+    currency = placed.total.currency
+    values = placed.customs_values()
+    items = [
+        _item(lines[item.line], item.quantity, values[item.line], currency, customs.get(item.line)) for item in units
+    ]
+    export_exemption = details.export_exemption if details else ""
+    has_customs_data = any(item.line in customs for item in units)
     return BuyLabel(
         key=key,
         fulfillment_id=parcel_id,
@@ -49,28 +60,27 @@ def label_request(  # noqa: PLR0913 - the parts of the request that the order do
         person=(*view.order.former_people, placed.person)[address],
         units=sum(item.quantity for item in units),
         service="standard" if is_return else str(placed.service),
-        items=tuple(
-            [
-                _item(lines[item.line], item.quantity, values[item.line], currency, customs.get(item.line))
-                for item in units
-            ]
-        ),
+        items=tuple(items),
         weight_g=weight_g,
         size_cm=size_cm,
         is_return=is_return,
         chosen_service=details.service if details else "",
-        export_exemption=details.export_exemption if details else "",
-        declare_customs=any(item.line in customs for item in units) or bool(details and details.export_exemption),
+        export_exemption=export_exemption,
+        declare_customs=has_customs_data or bool(export_exemption),
     )
 
 
 def shipped_parcel_details(view: OrderView) -> tuple[ParcelDetails, ...]:
     """Return what staff entered for the shipped parcels of the orders that this one replaces, then for its own."""
-    return _inherited_details(view) + tuple(
-        ParcelDetails(units=parcel.units, weight_g=details.weight_g, size_cm=details.size_cm, customs=details.customs)
-        for parcel in view.fulfillments.values()
-        if parcel.handed_over and (details := parcel.details)
-    )
+    shipped = list(_inherited_details(view))
+    for parcel in view.fulfillments.values():
+        entered = parcel.details
+        if parcel.handed_over and entered:
+            details = ParcelDetails(
+                units=parcel.units, weight_g=entered.weight_g, size_cm=entered.size_cm, customs=entered.customs
+            )
+            shipped.append(details)
+    return tuple(shipped)
 
 
 def _inherited_details(view: OrderView) -> tuple[ParcelDetails, ...]:
@@ -78,7 +88,10 @@ def _inherited_details(view: OrderView) -> tuple[ParcelDetails, ...]:
 
 
 def _item(line: OrderLine, quantity: int, net: int, currency: str, customs: CustomsEntry | None) -> ParcelItem:
-    value = customs.unit_value * quantity if customs and customs.unit_value else -(-net * quantity // line.quantity)
+    """Describe `quantity` units of a line whose value without tax is `net`. Their value and weight are rounded up."""
+    value = -(-net * quantity // line.quantity)
+    if customs and customs.unit_value:
+        value = customs.unit_value * quantity
     sku = decode_id(line.sku)
     return ParcelItem(
         line=line.number,

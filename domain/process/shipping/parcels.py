@@ -4,7 +4,6 @@ from datetime import datetime
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
-from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.core.context import (
     Context,
@@ -12,34 +11,35 @@ from orderwright.domain.process.core.context import (
     external_call,
     idempotency_key,
     on_fulfillment,
-    on_stock,
-    parcel_stock,
     unexpected_response,
+    warehouse_of,
     with_hold,
 )
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.steps import defer_until_payable
+from orderwright.domain.process.shipping.departures import deduct_allocated
 from orderwright.domain.process.shipping.label_requests import label_request
 from orderwright.domain.streams import fulfillment_id
 
 
 def _pending_since(view: OrderView, key: JobKey) -> datetime | None:
+    """Return when the parcel's pending call was started, if it has one."""
     parcel = view.fulfillments[key.part]
     return parcel.open_since if parcel.open else None
 
 
 def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request a label. A retry uses the same address as the first attempt."""
-    parcel, order = view.fulfillments[key.part], view.order
-    address = parcel.address if parcel.open else order.address
+    parcel = view.fulfillments[key.part]
+    address = parcel.address if parcel.open else view.order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
     parcel_id = fulfillment_id(key.order_id, key.part)
     request = label_request(
         view,
         key=idempotency_key(changes, parcel.open_key),
         parcel_id=parcel_id,
-        warehouse=parcel.created.warehouse if parcel.created else "",
+        warehouse=warehouse_of(parcel),
         address=address,
         units=parcel.units,
         details=parcel.details,
@@ -49,6 +49,7 @@ def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the label, or hold the order if the carrier rejects the request. By default, the address is the cause."""
     match response:
         case outside.LabelBought():
             bought = fulfillments.RecordLabel(
@@ -73,25 +74,24 @@ def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, conte
 
 
 def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    if not view.fulfillments[key.part].open and (deferral := defer_until_payable(view, context)) is not None:
+    """Give the parcel to the carrier. A new request waits until the authorization can pay for the parcel."""
+    parcel = view.fulfillments[key.part]
+    deferral = None if parcel.open else defer_until_payable(view, context)
+    if deferral is not None:
         return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
-    request = outside.HandOverParcel(
-        key=idempotency_key(changes, view.fulfillments[key.part].open_key),
-        tracking=view.fulfillments[key.part].tracking or "",
-    )
+    request = outside.HandOverParcel(key=idempotency_key(changes, parcel.open_key), tracking=parcel.tracking or "")
     return external_call(changes, request, _pending_since(view, key), context)
 
 
 def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    parcel_id = fulfillment_id(key.order_id, key.part)
+    """Record that the carrier has the parcel and deduct its stock, or hold the order if the carrier refuses it."""
     match response:
         case outside.ParcelAccepted(scan_id=scan_id):
             accepted = fulfillments.RecordHandOver(scan_id=scan_id, at=context.now)
             changes = on_fulfillment(view, key.part, accepted)
             if changes:
-                for stream in sorted(parcel_stock(view, key.part)):
-                    changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
+                changes += deduct_allocated(view, key.part, context)
             return StepResult(changes=changes)
         case outside.Refused(code=code):
             rejected = fulfillments.RecordHandOverRefused(code=code, at=context.now)
@@ -102,6 +102,7 @@ def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, c
 
 
 def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Ask the carrier to refund the spare label if the parcel shipped with another, or else its current label."""
     refund = fulfillments.StartLabelRefund(at=context.now, address=view.order.address)
     changes = on_fulfillment(view, key.part, refund)
     parcel = view.fulfillments[key.part]

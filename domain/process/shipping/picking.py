@@ -32,8 +32,8 @@ from orderwright.domain.process.core.context import (
     on_payment,
     on_stock,
     release,
-    require_placed,
     unexpected_response,
+    warehouse_of,
     with_hold,
 )
 from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
@@ -50,25 +50,37 @@ POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes
 
 
 def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Ask the warehouse service to ship the parcel, or add it to the pick list."""
-    parcel, placed = view.fulfillments[key.part], require_placed(view)
-    if not parcel.open and (deferral := defer_until_payable(view, context)) is not None:
+    """Ask the warehouse service to ship the parcel, or add it to the pick list.
+
+    A new request waits until the authorization can pay for the parcel. A retry repeats the first deadline and address.
+    """
+    parcel = view.fulfillments[key.part]
+    placed = view.placed
+    deferral = None if parcel.open else defer_until_payable(view, context)
+    if deferral is not None:
         return deferral
     due = context.now + context.policy.pick_within
     start = fulfillments.StartPick(due=due, at=context.now, address=view.order.address)
-    if parcel.created and parcel.created.sender in {"person", "customer"}:
+
+    is_picked_by_staff = parcel.created and parcel.created.sender in {"person", "customer"}
+    if is_picked_by_staff:
         listed = fulfillments.RecordPick(at=context.now)
         return StepResult(changes=on_fulfillment(view, key.part, start, listed, *_still_ready(view, parcel, context)))
+
     changes = on_fulfillment(view, key.part, start)
+    is_retry = not changes
+    if is_retry and parcel.due:
+        due = parcel.due
+    address_version = after(view, changes).fulfillments[key.part].address
     request = outside.PickParcel(
         key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
-        warehouse=parcel.created.warehouse if parcel.created else "",
-        person=(*view.order.former_people, placed.person)[after(view, changes).fulfillments[key.part].address],
+        warehouse=warehouse_of(parcel),
+        person=(*view.order.former_people, placed.person)[address_version],
         units=parcel.units,
         service=placed.service,
         tracking=parcel.tracking or pickup_reference(view, key.part),
-        due=due if changes else parcel.due or due,
+        due=due,
         buy_label=parcel.buys_label(),
         service_name=parcel.service_name(),
     )
@@ -82,10 +94,13 @@ def _still_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Con
         return []
     was_edited = any(edit.request.at >= ready.at for edit in view.order.edits)
     was_held = any(hold.at >= ready.at for hold in view.order.all_holds)
-    return [fulfillments.ReportReady(due=ready.due, by="edit", at=context.now)] if was_edited and not was_held else []
+    if was_held or not was_edited:
+        return []
+    return [fulfillments.ReportReady(due=ready.due, by="edit", at=context.now)]
 
 
 def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the service's response. A refused parcel goes to another warehouse, or else the order is held."""
     match response:
         case outside.PickAccepted(reference=reference):
             command = fulfillments.RecordPick(reference=reference, at=context.now)
@@ -105,17 +120,20 @@ def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, contex
 
 def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
     """Return whether a refused parcel could go to another service. A pickup stays where the customer expects it."""
-    parcel, setups = view.fulfillments[number], context.policy.warehouse_setups.values()
-    has_own_services = parcel.service_name() or any(setup.own_service for setup in setups)
-    origin = parcel.created.warehouse if parcel.created else ""
-    has_other = any(warehouse.id != origin for warehouse in context.warehouses)
-    return bool(has_own_services) and has_other and not (parcel.is_pickup() or view.order.is_ending())
+    parcel = view.fulfillments[number]
+    if parcel.is_pickup() or view.order.is_ending():
+        return False
+    setups = context.policy.warehouse_setups.values()
+    has_own_services = bool(parcel.service_name()) or any(setup.own_service for setup in setups)
+    has_other_warehouse = any(warehouse.id != warehouse_of(parcel) for warehouse in context.warehouses)
+    return has_own_services and has_other_warehouse
 
 
 def _route_again(view: OrderView, number: int, context: Context) -> Changes:
     """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
-    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
-    warehouse = parcel.created.warehouse if parcel.created else ""
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
+    warehouse = warehouse_of(parcel)
     reduce = orders.ReduceAssignment(
         fulfillment_id=parcel_id,
         units=parcel.units,
@@ -133,14 +151,17 @@ def _route_again(view: OrderView, number: int, context: Context) -> Changes:
 def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Replace an expiring authorization, or poll the warehouse service. Manual shipments are reported by staff."""
     parcel = view.fulfillments[key.part]
-    if expires_too_soon(view, context) and (changes := on_payment(view, payments.RecordExpiring(at=context.now))):
-        return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
+    if expires_too_soon(view, context):
+        changes = on_payment(view, payments.RecordExpiring(at=context.now))
+        if changes:
+            return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
     if parcel.pick:
         return StepResult(request=outside.FollowPick(reference=parcel.pick, service_name=parcel.service_name()))
     return StepResult(again_after=LIST_RECHECK)
 
 
 def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the shipment or the short pick that the warehouse service reports, or poll again later."""
     if not isinstance(response, outside.PickStatus):
         raise unexpected_response(key, response)
     parcel = view.fulfillments[key.part]
@@ -151,11 +172,10 @@ def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, contex
             since = parcel.picking_since or context.now
             return StepResult(again_after=_poll_interval(context.now - since))
         case "shipped":
-            return StepResult(
-                changes=record_shipped(
-                    view, key.part, context, tracking=response.tracking, carrier=response.carrier, by=WAREHOUSE
-                )
+            changes = record_shipped(
+                view, key.part, context, tracking=response.tracking, carrier=response.carrier, by=WAREHOUSE
             )
+            return StepResult(changes=changes)
         case "short":
             withdrawn = fulfillments.WithdrawPick(at=context.now)
             return StepResult(changes=_apply_reported_shortage(view, key.part, response.missing, withdrawn, context))
@@ -163,10 +183,14 @@ def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, contex
 
 def _poll_interval(waiting: timedelta) -> timedelta:
     """Return the polling interval, which grows with the time spent waiting."""
-    return next((interval for interval in POLL_INTERVALS if waiting < interval * 20), POLL_INTERVALS[-1])
+    for interval in POLL_INTERVALS:
+        if waiting < interval * 20:
+            return interval
+    return POLL_INTERVALS[-1]
 
 
 def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Take the parcel off the pick list, or ask the warehouse service to cancel its pick."""
     parcel = view.fulfillments[key.part]
     start = fulfillments.StartStandDown(at=context.now)
     if not parcel.pick:
@@ -197,45 +221,44 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     bundle leave the parcel too, and stay in stock.
     """
     parcel = require_parcel(view, number)
-    missing = units_in(parcel.units, missing)
-    intact = rest_of_bundles(require_placed(view).bundles, missing)
-    removed = add_units(missing, intact)
     parcel_id = fulfillment_id(view.order_id, number)
-    warehouse = parcel.created.warehouse if parcel.created else ""
+    warehouse = warehouse_of(parcel)
+    missing = units_in(parcel.units, missing)
+    intact = rest_of_bundles(view.placed.bundles, missing)
+    removed = add_units(missing, intact)
+
     report = fulfillments.ReportShortPick(units=removed, cause=SHORT_PICK, by=by, at=context.now, intact=intact)
     changes = on_fulfillment(view, number, report)
     reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=removed, at=context.now)
     if parcel.is_untracked():
-        return changes + on_order(
-            view, replace(reduce, excludes="skus", waits_at=next_warehouse(view, warehouse, context))
-        )
+        reduce = replace(reduce, excludes="skus", waits_at=next_warehouse(view, warehouse, context))
+        return changes + on_order(view, reduce)
     changes += on_order(view, reduce)
+
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):
         stream = stock_stream(warehouse, sku)
-        write_off = stocks.Adjust(
-            quantity=-context.stock[stream].unallocated(), reason=SHORT_PICK, by=by, at=context.now
-        )
+        on_shelf = context.stock[stream].unallocated()
+        write_off = stocks.Adjust(quantity=-on_shelf, reason=SHORT_PICK, by=by, at=context.now)
         changes += on_stock(context, stream, write_off)
-    return changes + release(warehouse, parcel_id, intact, context)
+    return changes + release(warehouse, parcel_id, intact, context)  # last, so that the write-off spares them
 
 
 def _apply_reported_shortage(
     view: OrderView, number: int, missing: Sequence[Units], command: fulfillments.FulfillmentCommand, context: Context
 ) -> Changes:
-    """Apply a warehouse service's short pick, ignoring units removed from the parcel since the request."""
+    """End the pick with `command` and record the service's short pick, except for units removed since the request."""
     changes = on_fulfillment(view, number, command)
+    if not changes:  # the response is already recorded
+        return ()
     view = after(view, changes)
-    parcel = view.fulfillments[number]
-    contents = {units.line: units.quantity for units in parcel.units}
+    contents = {units.line: units.quantity for units in view.fulfillments[number].units}
     still_missing = [
         replace(item, quantity=min(item.quantity, contents[item.line])) for item in missing if item.line in contents
     ]
-    return (
-        changes + record_short_pick(view, number, still_missing, WAREHOUSE, context)
-        if changes and still_missing
-        else changes
-    )
+    if still_missing:
+        changes += record_short_pick(view, number, still_missing, WAREHOUSE, context)
+    return changes
 
 
 def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units, ...]:

@@ -4,7 +4,7 @@ A surplus unit is in one of three states. If the order still has to ship such a 
 its place. If the unit was cancelled, an operator can charge for it. Otherwise it has shipped twice.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from orderwright.domain.bundles import loose_components
 from orderwright.domain.order.cancellation import open_units
@@ -29,25 +29,26 @@ def surplus(view: OrderView) -> UnitsByParcel:
     unaccepted = {number: parcel.sent for number, parcel in view.fulfillments.items() if parcel.sent}
     if not unaccepted:
         return {}
-    for accepted in filter(None, (parcel.accepted for parcel in view.fulfillments.values())):
-        unaccepted[accepted.source] = subtract_units(unaccepted[accepted.source], accepted.units)
-    returned = [
-        Units(line=line, sku="", quantity=quantity)
-        for item in view.returns.by_number.values()
-        if item.is_unbilled()
-        for line, quantity in item.reserved().items()
-    ]
+    for parcel in view.fulfillments.values():
+        if accepted := parcel.accepted:
+            unaccepted[accepted.source] = subtract_units(unaccepted[accepted.source], accepted.units)
+
+    returned: list[Units] = []
+    for item in view.returns.by_number.values():
+        if item.is_unbilled():
+            returned += units_without_skus(item.reserved())
     # A parcel that came back is the most likely source of returned goods.
-    candidates = dict(
-        sorted(unaccepted.items(), key=lambda entry: view.fulfillments[entry[0]].undelivered != "returned")
-    )
-    return _without(unaccepted, _take(candidates, returned))
+    numbers = sorted(unaccepted, key=lambda number: view.fulfillments[number].undelivered != "returned")
+    sources = {number: unaccepted[number] for number in numbers}
+    return _without(unaccepted, _take(sources, returned))
 
 
 def owed_surplus(view: OrderView) -> UnitsByParcel:
     """Return the surplus that can replace units which the order still has to ship."""
-    units = _with_customer(view)
-    return units and _take(units, open_units(view.order, view.handed_over()))
+    with_customer = _with_customer(view)
+    if not with_customer:
+        return {}
+    return _take(with_customer, open_units(view.order, view.handed_over()))
 
 
 def unbilled_surplus(view: OrderView) -> UnitsByParcel:
@@ -60,28 +61,45 @@ def cancelled_surplus(view: OrderView) -> UnitsByParcel:
 
     The cancelled units of a replacement order stay cancelled once they are compensated.
     """
-    compensated = [Units(line=line, sku="", quantity=quantity) for line, quantity in view.returns.claimed(None).items()]
-    return _take(_without(_with_customer(view), owed_surplus(view)), subtract_units(view.order.cancelled, compensated))
+    compensated = units_without_skus(view.returns.claimed(None))
+    chargeable = subtract_units(view.order.cancelled, compensated)
+    not_owed = _without(_with_customer(view), owed_surplus(view))
+    return _take(not_owed, chargeable)
 
 
 def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:
     """Return why the cancelled surplus cannot be charged (or, without `charge`, settled), or an empty string."""
     if charge:
         is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
-        is_unknown = view.payment.external_captures or view.process.settled or is_credit_refunded
-        return _UNKNOWN_AMOUNT if is_unknown else ""
+        is_amount_unknown = view.payment.external_captures or view.process.settled or is_credit_refunded
+        return _UNKNOWN_AMOUNT if is_amount_unknown else ""
+    shipped: list[Units] = []
+    for parcel in view.fulfillments.values():
+        if parcel.handed_over:
+            shipped += parcel.units
     placed = view.order.placed
-    parcels = [parcel for parcel in view.fulfillments.values() if parcel.handed_over]
-    shipped = by_line(units for parcel in parcels for units in parcel.units)
-    is_prepaid = unused_credit(view) or (placed and placed.settled_elsewhere() > gross_value(placed, shipped))
+    is_paid_elsewhere = placed is not None and placed.settled_elsewhere() > gross_value(placed, by_line(shipped))
+    is_prepaid = unused_credit(view) or is_paid_elsewhere
     return _PREPAID if is_prepaid and view.has_unshipped_goods() else ""
 
 
+def units_without_skus(quantities: Mapping[int, int]) -> list[Units]:
+    """Convert quantities by line number to units that can be subtracted from others, which compares only lines."""
+    return [Units(line=line, sku="", quantity=quantity) for line, quantity in quantities.items()]
+
+
 def _with_customer(view: OrderView) -> UnitsByParcel:
-    """Omit the rest of a bundle that was partly taken back, because it cannot count as a shipment."""
-    units, bundles = surplus(view), view.order.placed.bundles if view.order.placed else ()
-    kept = units and {number: part for number, part in units.items() if not view.fulfillments[number].undelivered}
-    return kept and _without(kept, {number: loose_components(bundles, part) for number, part in kept.items()})
+    """Return the surplus that the customer has or will get, and that can therefore count as a shipment.
+
+    That excludes a lost or returned parcel, and the rest of a bundle that was partly taken back.
+    """
+    bundles = view.order.placed.bundles if view.order.placed else ()
+    with_customer = {}
+    for number, units in surplus(view).items():
+        whole = subtract_units(units, loose_components(bundles, units))
+        if whole and not view.fulfillments[number].undelivered:
+            with_customer[number] = whole
+    return with_customer
 
 
 def _take(by_parcel: UnitsByParcel, limit: Sequence[Units]) -> UnitsByParcel:
@@ -89,9 +107,15 @@ def _take(by_parcel: UnitsByParcel, limit: Sequence[Units]) -> UnitsByParcel:
     taken = {}
     for number, units in by_parcel.items():
         if part := common_units(units, limit):
-            taken[number], limit = part, subtract_units(limit, part)
+            taken[number] = part
+            limit = subtract_units(limit, part)
     return taken
 
 
 def _without(by_parcel: UnitsByParcel, removed: UnitsByParcel) -> UnitsByParcel:
-    return {n: rest for n, units in by_parcel.items() if (rest := subtract_units(units, removed.get(n, ())))}
+    """Subtract units parcel by parcel, and omit the parcels that have none left."""
+    remaining = {}
+    for number, units in by_parcel.items():
+        if rest := subtract_units(units, removed.get(number, ())):
+            remaining[number] = rest
+    return remaining

@@ -50,22 +50,30 @@ def accept_cancelled(
                 was_cancelled=True,
             )
             changes += on_payment(current, settled)
-    return changes if how else changes + _renew_authorization(after(view, changes), context)
+    if not how:
+        changes += _renew_authorization(after(view, changes), context)
+    return changes
 
 
 def accept_units(
     view: OrderView, source: int, units: tuple[Units, ...], context: Context, *, was_cancelled: bool
 ) -> tuple[int, Changes]:
-    """Return the parcel that gets the units. A parcel is captured once, so one that has a shipment needs a new one."""
-    parcel, now = view.fulfillments[source], context.now
-    created, report = parcel.created, parcel.sent_report
+    """Make surplus units of the parcel `source` a shipment. Return the parcel that gets them, and the changes.
+
+    A parcel is captured once, so if the source already has a shipment, the units get a new parcel.
+    """
+    parcel = view.fulfillments[source]
+    created = parcel.created
+    report = parcel.sent_report
     assert created is not None and report is not None  # noqa: S101, PT018 - the parcel has surplus
+    now = context.now
     number = max(view.fulfillments) + 1 if parcel.handed_over else source
     added = orders.Assignment(
         fulfillment_id=fulfillment_id(view.order_id, number), warehouse=created.warehouse, units=units
     )
     extend = orders.ExtendAssignment(added=added, was_cancelled=was_cancelled, handed_over=view.handed_over(), at=now)
-    changes = on_order(view, extend)
+    extension = on_order(view, extend)
+
     create = WarehouseSetup.of(created).create(view.order_id, added, now)
     accepted = fulfillments.ShipmentAccepted(
         units=units, source=source, tracking=report.tracking, carrier=report.carrier, left_at=report.at, at=now
@@ -73,14 +81,18 @@ def accept_units(
     commands: list[fulfillments.FulfillmentCommand] = [create, fulfillments.Record(event=accepted)]
     if parcel.delivered or parcel.is_pickup():
         commands.append(fulfillments.RecordDelivered(at=parcel.delivered_at or report.at))
-    ended = () if was_cancelled else end_plans(view, changes, context)  # cancelled units have no plans
-    return number, changes + on_fulfillment(view, number, *commands) + ended
+    changes = extension + on_fulfillment(view, number, *commands)
+    if not was_cancelled:  # cancelled units have no other parcel or backorder
+        changes += end_plans(view, extension, context)
+    return number, changes
 
 
 def _renew_authorization(view: OrderView, context: Context) -> Changes:
     """Request a new authorization if the current one was released or does not cover the accepted units."""
     payment = view.payment
     usable = 0 if payment.closed_by_capture else payment.remainder()
-    if outstanding_value(view).amount <= usable or (payment.lapsed and not view.order.closed):
+    is_covered = outstanding_value(view).amount <= usable
+    is_renewal_due = payment.lapsed and not view.order.closed  # an open order renews a lapsed one anyway
+    if is_covered or is_renewal_due:
         return ()
     return on_payment(view, payments.AskAgain(at=context.now, always=True))

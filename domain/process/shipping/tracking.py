@@ -37,9 +37,11 @@ def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if is_label_check(key.ordinal):
         return StepResult(request=outside.TrackParcel(tracking=_checked_label(view, key).tracking))
     parcel = view.fulfillments[key.part]
-    if parcel.accepted and parcel.accepted.source != key.part and view.fulfillments[parcel.accepted.source].under_way():
-        return StepResult(again_after=TRACKING_INTERVALS[-1])  # the original parcel's job records the box's outcome
-    if (parcel.followed and parcel.tracking) or parcel.left_at is None:
+    source = parcel.accepted.source if parcel.accepted else key.part  # the parcel in whose box the units left
+    if source != key.part and view.fulfillments[source].under_way():
+        return StepResult(again_after=TRACKING_INTERVALS[-1])  # that parcel's job records the box's outcome
+    is_trackable = parcel.followed and parcel.tracking
+    if is_trackable or parcel.left_at is None:
         return StepResult(request=outside.TrackParcel(tracking=parcel.tracking or ""))
     remaining = parcel.left_at + context.policy.unheard_of - context.now
     if remaining > timedelta(0):
@@ -48,20 +50,23 @@ def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record that the parcel was delivered, lost or returned, or poll again later."""
     if not isinstance(response, outside.ParcelStatus):
         raise unexpected_response(key, response)
     if is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
-    if _may_have_left_with_old_label(view.fulfillments[key.part], response, context):
+    parcel = view.fulfillments[key.part]
+    if _may_have_left_with_old_label(parcel, response, context):
         return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
-    at = max(response.at, view.fulfillments[key.part].left_at or response.at)  # no outcome precedes the hand-over
+    left_at = parcel.left_at or response.at
+    at = max(response.at, left_at)  # no outcome precedes the hand-over
     match response.status:
         case "voided":  # the carrier may still deliver the parcel
             changes = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=context.now))
             return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
         case "in_transit":
-            since = min(response.at, view.fulfillments[key.part].left_at or response.at)
-            return StepResult(again_after=response.poll_after or tracking_interval(context.now - since))
+            in_transit = context.now - min(response.at, left_at)
+            return StepResult(again_after=response.poll_after or tracking_interval(in_transit))
         case "delivered":
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=at)))
         case fate:
@@ -99,7 +104,9 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
     """Record a scanned parcel as shipped, or hold the order if a person voided the label."""
     if key.ordinal not in {*poll_ordinals(view, key.part), final_check_ordinal(view, key.part)}:
         return StepResult()  # the order changed during the request
-    parcel, label, now = view.fulfillments[key.part], _checked_label(view, key), context.now
+    parcel = view.fulfillments[key.part]
+    label = _checked_label(view, key)
+    now = context.now
     if response.scanned and not parcel.pick:  # a warehouse service reports its own picks, including missing units
         if parcel.open:
             return StepResult(again_after=timedelta(minutes=1))
@@ -109,7 +116,8 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
     if response.status == "voided" and parcel.uses_label(label):
         # The person who voided the label may have bought another, so an operator decides whether to replace it.
         hold = PlaceHold(reason=HoldReason.SHIPPING_LABEL, note="label voided at the provider", by="carrier", at=now)
-        changes = with_hold(view, on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=now)), hold)
+        voided = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=now))
+        changes = with_hold(view, voided, hold)
     expired = parcel.cancelled_at is not None and now >= parcel.cancelled_at + CANCELLED_LABEL_POLL_PERIOD
     if is_final_label_check(key.ordinal) or expired:
         done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not scanned", at=now)
