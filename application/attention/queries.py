@@ -165,7 +165,7 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
             Action(ActionName.RESTORE_DEAD_LETTER, number=dead_letter),
             Action(ActionName.CANCEL_ORDER, row.order_id),
         )
-    elif kind is Kind.UNKNOWN_SKU:
+    elif kind is Kind.UNKNOWN_SKU and row.subject:
         item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
         problem = item.problem
         action = item.action

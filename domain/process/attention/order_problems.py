@@ -66,6 +66,7 @@ def order_rules() -> tuple[Rule, ...]:
         returns.return_items,
         returns.cancelled_replacement_items,
         edits.refused_edit_items,
+        edits.assumed_download_items,
         custom_steps.stopped_step_items,
         _hold_items,
         orders.failed_email_items,

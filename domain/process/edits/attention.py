@@ -1,11 +1,13 @@
-"""The needs-attention items for edits that were not applied."""
+"""The needs-attention items for edits that were not applied, or that may have taken goods for a download."""
 
 from collections.abc import Iterator
 
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.values import by_line
 
 
 def refused_edit_items(view: OrderView) -> Iterator[Item]:
@@ -33,4 +35,25 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
             problem=f"Edit {request.number} was not applied: {edit.refusal.explanation()}",
             action=f"{action} Then dismiss this item.",
             actions=(Action(ActionName.DISMISS, view.order_id, item=key, amount=to_pay_back),),
+        )
+
+
+def assumed_download_items(view: OrderView) -> Iterator[Item]:
+    """Ask about each SKU that is digital only because it replaced a download. Neither the shop nor staff said so."""
+    lines = view.placed.lines
+    cancelled = by_line(view.order.cancelled)
+    downloads = {line.sku for line in lines if line.digital and not line.edit}
+    swapped_in = {line.sku for line in lines if line.digital and line.quantity > cancelled[line.number]}
+    for sku in sorted(swapped_in - downloads):
+        key = f"download-{sku}"
+        yield Item(
+            kind=Kind.UNKNOWN_SKU,
+            key=key,
+            tag="assumed download",
+            problem=f"{decode_id(sku)} replaced a download, so it also counts as a download and nothing ships",
+            action=(
+                "If it must ship, remove its line and add the SKU, or send it with a separate order if the line is "
+                "already delivered. Then dismiss this item."
+            ),
+            actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
         )

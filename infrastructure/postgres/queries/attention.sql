@@ -100,10 +100,9 @@ ORDER BY i.since DESC, i.order_id DESC, i.key COLLATE "C" DESC LIMIT %(limit)s
 
 -- name: counts
 SELECT i.kind, count(*)
-FROM (SELECT kind FROM attention_items_v1 UNION ALL SELECT r.kind FROM ({count_requests}) AS r) AS i GROUP BY i.kind
+FROM (SELECT kind FROM attention_items_v1 UNION ALL SELECT r.kind FROM ({count_requests}) AS r
+    UNION ALL SELECT u.kind FROM ({unknown_skus}) AS u) AS i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({job_items}) AS i GROUP BY i.kind
-UNION ALL
-SELECT i.kind, count(*) FROM ({unknown_skus}) AS i GROUP BY i.kind
 UNION ALL
 SELECT i.kind, count(*) FROM ({shop_items}) AS i GROUP BY i.kind

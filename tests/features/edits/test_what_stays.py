@@ -285,6 +285,7 @@ def test_a_download_that_is_swapped_for_an_unrecorded_sku_ships_only_as_the_manu
     shop.fill(book=1)
     shop.do(c.ReleaseOrder("o1"))
     assert (added.digital, shop.stock("book").allocated) == ((False, 1) if remedy else (True, 0))
+    assert ("download-book" in shop.items()) == (remedy is None)
 
 
 def test_an_order_without_physical_goods_gets_none_by_a_swap(shop):

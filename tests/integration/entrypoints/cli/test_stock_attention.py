@@ -101,6 +101,17 @@ def test_sold_out_digital_and_held_goods_are_not_unknown_skus(operator):
     assert settle(operator) == [("o2", "sku-p%2Ct")]
 
 
+def test_an_unknown_sku_that_replaced_a_download_is_listed_until_it_is_dismissed(operator):
+    operator.place("o1", lines=(CUPS, OrderLine(number=2, sku="pdf", quantity=1, amount=3000, digital=True)))
+    operator.place("o2", lines=(CUPS, TYPO))
+    operator.run("orders edit o1 --swap 2:book")
+    assert sorted(settle(operator)) == [("o1", "download-book"), ("o2", "sku-p%2Ct")]
+    assert operator.runtime.queries.attention.counts() == {"unknown_sku": 2}
+    assert "book replaced a download" in operator.run("attention list --kind unknown_sku").stdout
+    operator.run("attention dismiss o1 download-book --reason download")
+    assert settle(operator) == [("o2", "sku-p%2Ct")]
+
+
 def expect(operator, delivery, day, *skus):
     for sku in skus:
         operator.shop.handler.execute(c.ExpectStock("north", sku, 5, delivery=delivery, date=day), actor="test")
