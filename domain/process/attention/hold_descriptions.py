@@ -20,7 +20,6 @@ from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
-from orderwright.domain.values import Money
 
 
 def hold_label(hold: Hold) -> str:
@@ -31,8 +30,11 @@ def hold_label(hold: Hold) -> str:
 
 def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
     """Return what the order's state shows about the cause of an active hold, or an empty string."""
-    payment, total, hold = view.payment, value_ordered(view), view.order.holds[name]
-    if hold.is_named and hold.reason is HoldReason.SHOP_CHANGE and (read := view.process.shop.last_read):
+    payment = view.payment
+    total = value_ordered(view)
+    hold = view.order.holds[name]
+    read = view.process.shop.last_read
+    if read and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:
         causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
         return f"the order is {read.reason}" if name == STATUS_HOLD and read.reason else causes.get(name, "")
     if hold.rule_reason or name != hold.reason:
@@ -56,32 +58,27 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     if reason is HoldReason.RECOVERY:
         return "; ".join(view.process.recovery.doubts)
     if reason is HoldReason.INCORRECT_ADDRESS:
-        return "; ".join(
-            f"the carrier refused the label of parcel {number} ({parcel.label_error})"
-            for number, parcel in view.fulfillments.items()
-            if parcel.label_error
-            and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
-            and not (parcel.stood_down or parcel.handed_over)
-        )
+        return "; ".join(_refused_labels(view))
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
 def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - one case per reason
     """Return the next step for an active hold."""
-    holds, value = view.order.holds, value_remaining(view).amount
+    holds = view.order.holds
+    value = value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
-    if reason is not HoldReason.RECOVERY and (shipped := unrecorded_parcels(view)):
+    shipped = unrecorded_parcels(view)
+    if shipped and reason is not HoldReason.RECOVERY:
         return _lost_shipment_advice(view, shipped[0], release)
     if name == STATUS_HOLD and view.process.shop.last_read:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
-        return "Decide the review at the payment provider. Release the hold only to ship without an approval.", (
-            override,
-        )
+        action = "Decide the review at the payment provider. Release the hold only to ship without an approval."
+        return action, (override,)
     if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
         action = "Check the invoice and the API key's permissions at the payment provider, then release the order."
         return action, (release,)
@@ -154,6 +151,7 @@ def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advi
 
 
 def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR0911 - one case per state
+    """Return the next step for the hold after a restore. A lost edit comes first, then lost shipments."""
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
     if paid_edit := _lost_paid_edit(view):
         return _lost_edit_advice(view, paid_edit, release)
@@ -226,7 +224,8 @@ def _kept_for_edit(view: OrderView, number: int) -> int:
 
 
 def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
-    paid, value = _format(view, _kept_for_edit(view, number)), value_remaining(view).amount
+    paid = _format(view, _kept_for_edit(view, number))
+    value = value_remaining(view).amount
     refund = to_refund(view, value)
     goods = "ships the old goods"
     if unrecorded_parcels(view):
@@ -239,6 +238,13 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
     repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     return action, (repeat, release) if unrecorded_parcels(view) else (repeat, cancel, release)
+
+
+def _refused_labels(view: OrderView) -> Iterator[str]:
+    for number, parcel in view.fulfillments.items():
+        is_refused = parcel.label_error and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
+        if is_refused and not (parcel.stood_down or parcel.handed_over):
+            yield f"the carrier refused the label of parcel {number} ({parcel.label_error})"
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:
@@ -254,4 +260,4 @@ def _label_problems(view: OrderView) -> Iterator[str]:
 
 
 def _format(view: OrderView, amount: int) -> str:
-    return format_money(Money(amount=amount, currency=value_ordered(view).currency))
+    return format_money(view.money(amount))

@@ -15,7 +15,6 @@ from orderwright.domain.process.core.context import (
     on_box,
     on_fulfillment,
     on_payment,
-    require_placed,
 )
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -45,7 +44,7 @@ def refunded(view: OrderView, _key: JobKey, reference: str, _context: Context) -
 
 
 def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
-    cost = Money(amount=0, currency=require_placed(view).total.currency)
+    cost = view.money(0)
     return outside.LabelBought(tracking=reference, carrier=MANUAL, cost=cost)
 
 
@@ -77,7 +76,7 @@ def delivered(_view: OrderView, _key: JobKey, _reference: str, context: Context)
 
 def _amount(view: OrderView) -> Money:
     pending = view.payment.open
-    return pending.amount if pending and pending.amount else require_placed(view).total
+    return pending.amount if pending and pending.amount else view.placed.total
 
 
 def payment_not_done(view: OrderView, _key: JobKey, _reference: str, context: Context) -> Changes:

@@ -163,9 +163,8 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             number = fulfillment_number(stream)
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
             after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
-            if (
-                after.handed_over or after.sent
-            ):  # no return can exist earlier, so earlier appends skip this version check
+            # No return can exist before a parcel has left, so earlier appends skip this version check.
+            if after.handed_over or after.sent:
                 versions.setdefault(returns_stream(view.order_id), 0)
             return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
         case "returns":

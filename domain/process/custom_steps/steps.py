@@ -27,7 +27,6 @@ from orderwright.domain.process.core.context import (
     StepResult,
     after,
     on_order,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.jobs import JobKey
@@ -47,7 +46,7 @@ def plan(view: OrderView, steps: Sequence[PlannedStep], context: Context) -> Cha
 
 def current_subject(view: OrderView) -> outside.StepSubject:
     """Describe the whole order as it is now, for the steps' `when` functions."""
-    placed = require_placed(view)
+    placed = view.placed
     return outside.StepSubject(placed=placed, country=placed.country, units=progress.units_of(view, 0))
 
 
@@ -67,10 +66,10 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
         key=progress.step_key(view, task),
         calls=step.has_run,
         address=view.order.address,
-        country=require_placed(view).country,
+        country=view.placed.country,
         units=progress.units_of(view, task.parcel),
         deadline=None if step.timeout_s is None else context.now + timedelta(seconds=step.timeout_s),
-        total=require_placed(view).total if view.order.original else None,
+        total=view.placed.total if view.order.original else None,
         at=context.now,
     )
     changes = () if run.started else record(view, started)
@@ -168,7 +167,7 @@ def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Cont
 
 def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
     """Describe the order as it was when the run started, so that every attempt and the undo get the same data."""
-    placed = require_placed(view)
+    placed = view.placed
     results = dict(task.run.inputs)
     if undo and task.run.data:
         results[task.step.name] = task.run.data

@@ -24,7 +24,6 @@ from orderwright.domain.process.core.context import (
     by_sku,
     on_fulfillment,
     request_check,
-    require_placed,
     take_sku,
 )
 from orderwright.domain.process.core.order_view import OrderView
@@ -120,7 +119,7 @@ def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
     """Return whether the parcel has a label of ours that may include a customs declaration."""
     parcel = view.fulfillments[change.number]
-    destination = require_placed(view).country
+    destination = view.placed.country
     is_abroad = context.policy.sender_countries.get(change.warehouse, destination) != destination
     is_declared = parcel.details is not None and bool(parcel.details.customs or parcel.details.export_exemption)
     return bool(parcel.tracking) and parcel.followed and (is_abroad or is_declared or parcel.paper_forms > 0)
@@ -169,7 +168,7 @@ def _change_parcel(
     available: Quantities,
 ) -> ParcelChange:
     """Keep those of a parcel's `cancelled` units that can serve as `needed` ones. Their successors choose first."""
-    placed = require_placed(edited)
+    placed = edited.placed
     warehouse = assignment.warehouse
     origins = editing.origins(placed)
     free = Counter(by_sku(cancelled))

@@ -15,7 +15,6 @@ from orderwright.domain.process.core.context import (
     after,
     external_call,
     on_payment,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.jobs import JobKey
@@ -128,7 +127,7 @@ def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: C
     now = context.now
     if surcharge is None:
         edit = view.order.edits[number - 1].request
-        amount = Money(amount=edits.amount_due(view, edit), currency=require_placed(view).total.currency)
+        amount = view.money(edits.amount_due(view, edit))
         key = key_of(order_id, number, "authorize")
         return payments.AuthorizationStarted(key=key, ordinal=1, amount=amount, token=edit.token, at=now)
     is_pending = view.order.edits[number - 1].status == "pending"

@@ -10,7 +10,6 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     after,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
@@ -41,12 +40,12 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
         prepared = DelayEmailPrepared(units=units, expected_on=context.expected_on.get(key.order_id), at=context.now)
         changes = ((process_stream(key.order_id), (prepared,)),)
     template, variables = _email_content(after(view, changes), key)
-    if require_placed(view).language:
-        variables = (*variables, ("language", require_placed(view).language))
+    if view.placed.language:
+        variables = (*variables, ("language", view.placed.language))
     request = outside.NotifyCustomer(
         key=_idempotency_key(view, key, context.restore),
         order_id=key.order_id,
-        person=(*view.order.former_people, require_placed(view).person)[0],
+        person=(*view.order.former_people, view.placed.person)[0],
         template=template,
         facts=variables,
         label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
@@ -69,7 +68,7 @@ def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, con
 def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
     """Return the email's key. It names the restore if a lost refund, edit or the like may have had the same number."""
     usual = f"{key.order_id}:notify:{key.part}:{key.ordinal}"
-    if restore is None or not restore.may_affect(require_placed(view)):
+    if restore is None or not restore.may_affect(view.placed):
         return usual
     template, number, _ = parse_email(key.ordinal)
     match template:
@@ -100,7 +99,7 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             store = parcel.created.warehouse if parcel.created else ""
             return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
         case Template.PLACED:
-            placed = view.order.original or require_placed(view)
+            placed = view.order.original or view.placed
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
                 _lines_variable(view, ordered),
@@ -176,13 +175,13 @@ def _edited_email(view: OrderView, number: int) -> EmailContent:
         _lines_variable(view, added),
         ("removed", _lines_variable(view, request.units)[1]),
         ("change", direction if edit.increase else "none"),
-        *_amount_variables(abs(edit.increase), require_placed(view).total.currency),
+        *_amount_variables(abs(edit.increase), view.placed.total.currency),
         ("second_payment", str(request.due if request.paid_by else charged)),
     )
 
 
 def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
-    items = as_ordered(require_placed(view).bundles, items)
+    items = as_ordered(view.placed.bundles, items)
     listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
     more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
     return "lines", ", ".join([*listed, *more])

@@ -19,7 +19,8 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
         return
     money = balance(view)
     if money.shortfall:
-        amount, key = view.money(money.shortfall), f"shortfall-{money.shortfall}"
+        amount = view.money(money.shortfall)
+        key = f"shortfall-{money.shortfall}"
         cause = "lost in a dispute" if money.lost else "refunded at the provider"
         yield Item(
             kind=Kind.SHORTFALL,
@@ -58,7 +59,8 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
         actions = [dismiss_action(view, key)]
         if alert.kind == "review":
             action = "Decide the review at the payment provider."
-            problem += "; the capture waits for it" if fraud_alerts.delays_capture(view) else ""
+            if fraud_alerts.delays_capture(view):
+                problem += "; the capture waits for it"
         elif wait_for_payment(view) or not refund_limit(view):
             action = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
         else:
@@ -72,7 +74,8 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
             action=action,
             actions=tuple(actions),
         )
-    if is_unverified(view) and view.order.cancelled and not view.has_unshipped_goods() and not payment.references():
+    is_cancelled = view.order.cancelled and not view.has_unshipped_goods()
+    if is_cancelled and is_unverified(view) and not payment.references():
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key="unverified-payment",

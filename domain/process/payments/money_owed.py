@@ -19,36 +19,31 @@ from orderwright.domain.values import Money
 
 def money_owed(view: OrderView) -> list[Item]:
     """Return the amounts that the shop owes and that an operator must pay manually."""
-    payers = " / ".join(part.by for part in view.placed.settled)
+    items = list(_failed_refunds(view))
+
+    cause = "to the customer, who paid more than the goods cost"
+    action = "Refund that amount, or pay it another way and record it as settled."
+    items += _debt(view, "overpayment", balance(view).overpaid, cause, action)
+
+    cause = "to the customer: a refund made at the provider failed"
+    action = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
+    items += _debt(view, "external_refund", failed_external_refunds(view), cause, action)
+
+    payers = "the customer" if view.process.shop.last_read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
-    overpaid, refund = balance(view).overpaid, "Refund that amount, or pay it another way and record it as settled."
-    return [
-        *_failed_refunds(view),
-        *_debt(view, "overpayment", overpaid, "to the customer, who paid more than the goods cost", refund),
-        *_debt(
-            view,
-            "external_refund",
-            failed_external_refunds(view),
-            "to the customer: a refund made at the provider failed",
-            "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled.",
-        ),
-        *_debt(
-            view,
-            "outside",
-            outside,
-            f"to {'the customer' if view.process.shop.last_read else payers} after a cancellation or refund",
-            _outside_advice(view),
-        ),
-    ]
+    items += _debt(view, "outside", outside, f"to {payers} after a cancellation or refund", _outside_advice(view))
+    return items
 
 
 def _outside_advice(view: OrderView) -> str:
+    """Return how to pay back money that was not paid through the gateway. A shop may have refunded some of it."""
     shop = view.process.shop
     if view.process.shop_changes:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
-    refunded, lowered = (format_money(view.money(n)) for n in (shop.refunded, shop.last_read.unrefundable))
+    refunded = format_money(view.money(shop.refunded))
+    lowered = format_money(view.money(shop.last_read.unrefundable))
     advice = (
         f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
     )
@@ -64,32 +59,35 @@ def _outside_advice(view: OrderView) -> str:
 
 def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
     """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
-    amount, key = view.money(total - view.process.settled.get(debt, 0)), f"{debt}-{total}"
-    if amount.amount > 0:
-        if debt == "outside":
-            is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
-        else:
-            is_certain = debt == "overpayment" or not view.payment.taken_back()
-        actions: tuple[Action, ...] = (
-            Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None),
-        )
-        if debt == "overpayment":
-            actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
-        if debt != "outside" and (wait := wait_for_payment(view)):
-            action, actions = wait
-        yield Item(
-            kind=Kind.MONEY_OWED,
-            key=key,
-            tag=f"{format_money(amount)} owed",
-            problem=f"{format_money(amount)} is owed {cause}",
-            action=action,
-            actions=actions,
-            amount=amount,
-            debt=debt,
-        )
+    amount = view.money(total - view.process.settled.get(debt, 0))
+    if amount.amount <= 0:
+        return
+    key = f"{debt}-{total}"
+    if debt == "outside":
+        is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
+    else:
+        is_certain = debt == "overpayment" or not view.payment.taken_back()
+    settle = Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)
+    actions: tuple[Action, ...] = (settle,)
+    if debt == "overpayment":
+        actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
+    wait = wait_for_payment(view)
+    if wait and debt != "outside":
+        action, actions = wait
+    yield Item(
+        kind=Kind.MONEY_OWED,
+        key=key,
+        tag=f"{format_money(amount)} owed",
+        problem=f"{format_money(amount)} is owed {cause}",
+        action=action,
+        actions=actions,
+        amount=amount,
+        debt=debt,
+    )
 
 
 def _failed_refunds(view: OrderView) -> Iterator[Item]:
+    """Yield the refunds that the gateway has not paid, less what the customer got back in another way."""
     for number, refund in view.payment.refunds.items():
         owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
         codes = [
@@ -165,11 +163,13 @@ def _failed_refund_advice(view: OrderView, settle: Action, number: int, *, is_re
     review = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
     if _may_be_paid(view, number):
         return "Do not pay it yourself, because the gateway may pay it. Retry or resolve its dead letter.", (review,)
-    if settle.amount and settle.amount.amount and (wait := wait_for_payment(view)):
+    is_owed = bool(settle.amount and settle.amount.amount)
+    wait = wait_for_payment(view)
+    if is_owed and wait:
         return wait
     if not is_replaced:
         return "Retry its dead letter, or pay the customer another way and record it as settled.", (settle, review)
-    start = "Pay only the rest, then" if settle.amount and settle.amount.amount else "Do not pay it again:"
+    start = "Pay only the rest, then" if is_owed else "Do not pay it again:"
     withdraw = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.UNRELATED_REFUND)
     action = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."
     return action, (settle, withdraw)

@@ -23,7 +23,6 @@ from orderwright.domain.process.core.context import (
     external_call,
     idempotency_key,
     on_payment,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.events import OutsideRefundApproved
@@ -59,7 +58,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     `deduction`, such as a return fee, is withheld from the price of the lines and shipping. `already_paid` is what
     the same request refunded before a restore. If that leaves nothing to refund, there are no events.
     """
-    placed = require_placed(view)
+    placed = view.placed
     is_itemized = bool(lines or shipping)
     _refuse_if_replaced(view, everything=amount is None and not is_itemized)
     if amount is not None and is_itemized:
@@ -184,7 +183,7 @@ def refunded_units(view: OrderView) -> Counter[int]:
 
 def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
     """Return the refund for the units and shipping. Rounding the running total makes partial refunds add up exactly."""
-    placed = require_placed(view)
+    placed = view.placed
 
     def total(quantities: Counter[int], fee: int) -> int:
         goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
@@ -200,7 +199,7 @@ def _refunded_shipping(view: OrderView) -> int:
 
 def refundable_shipping(view: OrderView) -> int:
     """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
-    refundable = require_placed(view).shipping.amount - _refunded_shipping(view)
+    refundable = view.placed.shipping.amount - _refunded_shipping(view)
     if not refundable:
         raise CommandRefused(
             "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"

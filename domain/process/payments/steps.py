@@ -27,7 +27,6 @@ from orderwright.domain.process.core.context import (
     idempotency_key,
     on_order,
     on_payment,
-    require_placed,
     unexpected_response,
     with_hold,
 )
@@ -51,7 +50,7 @@ _MAX_POLL_DELAY = timedelta(hours=1)
 
 
 def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    placed = require_placed(view)
+    placed = view.placed
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
         order_id=key.order_id,
@@ -109,7 +108,7 @@ def _open_key(view: OrderView) -> str | None:
 
 def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request an authorization for the unpaid goods, or repeat the pending request with its own amount and token."""
-    placed = require_placed(view)
+    placed = view.placed
     pending = view.payment.open
     if view.order.former_tokens and not pending:  # the job may be queued for a checkout token that was then replaced
         due = first_authorization_due(view, context.policy)
@@ -389,7 +388,7 @@ def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is recorded as parcel 0."""
-    remainder = Money(amount=view.payment.remainder(), currency=require_placed(view).total.currency)
+    remainder = view.money(view.payment.remainder())
     placeholder_id = fulfillment_id(view.order_id, 0)
     captured = payments.StartCapture(
         fulfillment_id=placeholder_id,

@@ -15,7 +15,6 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     on_payment,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, JobKey, Step
@@ -78,7 +77,7 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.HAND_OVER | Step.PICK:
             return _has_waited(view, context)
         case Step.ALLOCATE:  # the first allocation delivers the digital lines
-            has_digital = any(line.digital for line in require_placed(view).lines)
+            has_digital = any(line.digital for line in view.placed.lines)
             return not order.plans and has_digital and _has_waited(view, context)
         case Step.SHIP:
             since = view.fulfillments[key.part].picking_since or context.now
@@ -102,7 +101,7 @@ def _has_waited(view: OrderView, context: Context) -> bool:
     """Return whether the order was delayed after its authorization, so that the payment may have changed since."""
     order = view.order
     authorized_at = view.payment.authorized_at or context.now
-    if order.holds_placed or order.plans > 1 or require_placed(view).not_before:
+    if order.holds_placed or order.plans > 1 or view.placed.not_before:
         return True
     return context.now - authorized_at > MAX_AUTHORIZATION_AGE
 

@@ -11,7 +11,6 @@ from orderwright.domain.process.core.context import (
     StepResult,
     on_order,
     parcel_stock,
-    require_placed,
     unexpected_response,
 )
 from orderwright.domain.process.core.events import RecoveryChecked
@@ -59,12 +58,12 @@ def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, con
 
 def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `record_lost_calls` needs."""
-    may_plan = response.unverifiable or response.manual_labels or require_placed(view).service is Service.PICK_UP
+    may_plan = response.unverifiable or response.manual_labels or view.placed.service is Service.PICK_UP
     if not (response.calls or response.shipped or may_plan):
         return set()
     if not view.has_unshipped_goods():
         return set().union(*(parcel_stock(view, n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
-    skus = {line.sku for line in require_placed(view).lines if not line.digital}
+    skus = {line.sku for line in view.placed.lines if not line.digital}
     streams = {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
     return streams.union(backordered_stock(view), *(parcel_stock(view, number) for number in view.fulfillments))
 
@@ -83,7 +82,7 @@ def record_lost_calls(
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
     draft, refunds = _record(draft, response)
-    is_in_backup = confirmed and context.restore is not None and context.restore.follows(require_placed(view))
+    is_in_backup = confirmed and context.restore is not None and context.restore.follows(view.placed)
     if lost or is_in_backup:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         _doubt_remaining_steps(draft, view, response)
@@ -168,7 +167,7 @@ def _was_ready_to_ship(view: OrderView, context: Context) -> bool:
 
 def _ships_without_evidence(view: OrderView, response: outside.LostCalls, context: Context) -> bool:
     """Return whether staff can ship the goods with neither a capture nor a new label following."""
-    placed = require_placed(view)
+    placed = view.placed
     payment = view.payment
     parcels = [parcel for parcel in view.fulfillments.values() if not (parcel.handed_over or parcel.stood_down)]
     is_pickup = placed.service is Service.PICK_UP and not any(parcel.pick for parcel in parcels)

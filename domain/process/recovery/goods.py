@@ -20,7 +20,6 @@ from orderwright.domain.process.core.context import (
     on_stocks,
     parcel_stock,
     request_check,
-    require_placed,
 )
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -149,7 +148,7 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
 def question_later_count(view: OrderView, number: int, context: Context) -> Changes:
     """Ask for a new count if the parcel's units may have been missing from one, so that they are deducted twice."""
     parcel = view.fulfillments[number]
-    since = context.restore.since if context.restore else require_placed(view).placed_at  # a command has no restore
+    since = context.restore.since if context.restore else view.placed.placed_at  # a command has no restore
     is_asked = any(check.cause == "deduction" for check in parcel.checks)
     if parcel.created is None or parcel.is_untracked() or is_asked:
         return ()
@@ -337,7 +336,7 @@ def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
     parcel = view.fulfillments[number]
     if parcel.created and not parcel.created.warehouse:
         return True
-    digital = {line.number for line in require_placed(view).lines if line.digital}
+    digital = {line.number for line in view.placed.lines if line.digital}
     to_plan = sum(units.quantity for units in before.view.order.to_plan() if units.line not in digital)
     labels = before.of_step(Step.LABEL, number)
     is_count_confirmed = to_plan == 1 or (bool(labels) and labels[-1].lost.units == to_plan)

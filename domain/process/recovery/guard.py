@@ -18,7 +18,6 @@ from orderwright.domain.process.core.context import (
     on_order,
     parcel_stock,
     release,
-    require_placed,
 )
 from orderwright.domain.process.core.events import RecoveryRequested
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -46,7 +45,7 @@ def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult 
         waited = context.now - recovery.requested_at
         return StepResult(again_after=min(max(waited / 10, _MIN_WAIT), _MAX_WAIT))
     is_checked = recovery.restored_at is not None and recovery.restored_at >= restore.at
-    if not is_checked and restore.may_affect(require_placed(view)):
+    if not is_checked and restore.may_affect(view.placed):
         changes = ((process_stream(key.order_id), (RecoveryRequested(at=context.now),)),)
         return StepResult(changes=changes, again_after=_MIN_WAIT)
     if doubts := reason_to_confirm(view, (key.step, key.part, key.ordinal)):
@@ -127,5 +126,5 @@ def look_up_first(view: OrderView, result: StepResult) -> StepResult:
         return result
     if result.request.key in recovery.unrecorded:  # the call was made, even if the lookup has expired since
         return replace(result, inquire=True, may_resend=False)
-    is_affected = recovery.found_lost_calls or require_placed(view).placed_at < recovery.restored_at
+    is_affected = recovery.found_lost_calls or view.placed.placed_at < recovery.restored_at
     return replace(result, inquire=True) if is_affected else result

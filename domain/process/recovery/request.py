@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.core.context import Context, StepResult, require_placed
+from orderwright.domain.process.core.context import Context, StepResult
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.processing_settings import Policy
@@ -28,7 +28,7 @@ def begin_recover(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside.FindLostCalls:
     """Describe the calls that the order can have made since its last recorded event."""
-    placed = require_placed(view)
+    placed = view.placed
     payment = view.payment
     parcels = {number: parcel for number, parcel in view.fulfillments.items() if not parcel.stood_down}
     ids = [fulfillment_id(view.order_id, number) for number in parcels]

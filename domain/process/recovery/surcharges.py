@@ -10,7 +10,6 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.order.events import EditRefused, EditRequested
 from orderwright.domain.payment.surcharge import capture_id, key_of
-from orderwright.domain.process.core.context import StreamEvent, require_placed
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.edits.steps import conclude_surcharge
 from orderwright.domain.process.recovery.draft import Call, Draft
@@ -25,7 +24,7 @@ def record_lost_edits(draft: Draft) -> bool:
     numbers = range(len(order.edits) + 1, last_paid + 1)
     if not numbers:
         return False
-    events: list[StreamEvent] = []
+    events: list[EditRequested | EditRefused] = []
     if order.editing:  # it has ended, because another edit followed
         events.append(EditRefused(number=order.editing.number, reason="lost", at=now))
     for number in numbers:
@@ -69,7 +68,7 @@ def _started(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments
     key = call.key
     surcharge = view.payment.surcharges.get(number)
     first = key_of(view.order_id, number, "authorize")
-    amount = surcharge.amount if surcharge else replace(require_placed(view).total, amount=0)
+    amount = surcharge.amount if surcharge else replace(view.placed.total, amount=0)
     amount = getattr(answer, "amount", amount)
     events: list[payments.PaymentEvent] = []
     if surcharge is None:

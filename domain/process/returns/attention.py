@@ -32,7 +32,8 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
         units = unresolved - refunded
         refunded -= unresolved
         value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
-        if not units or (credit and credit >= value):
+        is_refunded_by_amount = credit and credit >= value
+        if not units or is_refunded_by_amount:
             credit -= value
             continue
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:

@@ -5,7 +5,6 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import cancelled_surplus, unbilled_surplus
 from orderwright.domain.returns import ReturnRequested
@@ -106,7 +105,7 @@ def origin_warehouse(view: OrderView, quantities: Counter[int]) -> str:
 
 def units_of(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the quantities with their SKUs. Raises `CommandRefused` for an unknown line."""
-    skus = {line.number: line.sku for line in require_placed(view).lines}
+    skus = {line.number: line.sku for line in view.placed.lines}
     if unknown := quantities.keys() - skus.keys():
         raise CommandRefused(f"there is no line {min(unknown)} in this order", field="lines")
     return tuple(Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(quantities.items()))

@@ -16,7 +16,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced, PlaceOrder, ShippingPolicy
 from orderwright.domain.personal import Sealed
-from orderwright.domain.process.core.context import Changes, on_order, require_placed
+from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.label_requests import shipped_parcel_details
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
@@ -39,12 +39,12 @@ class Replacement(Struct, frozen=True, kw_only=True):
 
 def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
     """Return the first events of the order that replaces the settled units of `view`."""
-    original = require_placed(view)
+    original = view.placed
     quantities = by_line(settled.units)
     order_id = new.view.order_id
     if new.view.order.placed:
         raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
-    first_free_number = max(*original.lines_by_number(), *require_placed(paid).lines_by_number()) + 1
+    first_free_number = max(*original.lines_by_number(), *paid.placed.lines_by_number()) + 1
     lines, bundles = _lines(original, settled.units, new, first_free_number)
     # Complete bundles with additional parts become ordinary lines, which must not ship without each other.
     has_unmarked_bundle = any(b.whole_in(quantities) and not _is_whole(b, settled.units) for b in original.bundles)
@@ -85,8 +85,8 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
 
 def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:
     """Return the quantities of `paid` that these units of `view` stand for. Raises `CommandRefused`."""
-    placed = require_placed(view)
-    original = require_placed(paid)
+    placed = view.placed
+    original = paid.placed
     lines = placed.lines_by_number()
     paid_lines = original.lines_by_number()
     ordered = as_ordered(placed.bundles, units)

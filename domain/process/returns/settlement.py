@@ -16,7 +16,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import Changes, on_returns, require_placed
+from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds
 from orderwright.domain.process.payments.balance import refund_limit
@@ -30,7 +30,7 @@ from orderwright.domain.process.returns.eligibility import shipped_units, units_
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.values import Money, Units, by_line
+from orderwright.domain.values import Units, by_line
 
 
 class Terms(Struct, frozen=True, kw_only=True):
@@ -85,9 +85,7 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     """Return whether there are earlier refunds that would have reduced this compensation."""
     if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
         return False
-    return bool(
-        refunded_by_line(view) & by_line(settled.units) or require_placed(paid).round_down(_earlier_amount(paid))
-    )
+    return bool(refunded_by_line(view) & by_line(settled.units) or paid.placed.round_down(_earlier_amount(paid)))
 
 
 def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
@@ -124,7 +122,7 @@ def _covered_by_earlier_refunds(
     if choice is None and (units or amount):
         found = [format_units(units_of(view, units))] if units else []
         if amount:
-            found.append(format_money(_money(paid, amount)))
+            found.append(format_money(paid.money(amount)))
         if in_shop:
             found.append("an unknown amount in the shop, which cannot be deducted")
         raise CommandRefused(
@@ -168,7 +166,7 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
         )
     if amount and terms.earlier_refunds is EarlierRefunds.DEDUCT and not settled.already_refunded:
         raise CommandRefused(
-            f"the earlier refund of {format_money(_money(view, amount))} cannot be deducted from a free replacement. "
+            f"the earlier refund of {format_money(view.money(amount))} cannot be deducted from a free replacement. "
             "If the earlier refund covered the same goods, choose a refund instead of a replacement. Otherwise, "
             "choose 'ignore' to send the replacement with no deduction",
             field="earlier_refunds",
@@ -177,19 +175,19 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
 
 def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> ReturnCredited:
     """Return the refund for the settled units: their price, less the fee and the earlier refunds to deduct."""
-    placed = require_placed(paid)
+    placed = paid.placed
     units = units_of(paid, paid_quantities(view, paid, settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
     value = refunds.price(paid, units, shipping)
     if terms.fee > value:
         raise CommandRefused(
-            f"the fee must not exceed the refund of {format_money(_money(paid, value))}, because the fee is "
+            f"the fee must not exceed the refund of {format_money(paid.money(value))}, because the fee is "
             "deducted from the refund",
             field="fee",
         )
     if terms.fee % placed.amount_step:
         raise CommandRefused(
-            f"the payment gateway accepts only multiples of {format_money(_money(paid, placed.amount_step))}",
+            f"the payment gateway accepts only multiples of {format_money(paid.money(placed.amount_step))}",
             field="fee",
         )
     due = value - terms.fee
@@ -205,7 +203,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
         number=settled.number,
         units=units,
         shipping=shipping,
-        amount=_money(paid, due - external - own),
+        amount=paid.money(due - external - own),
         deducted=own,
         deducted_external=external,
         at=terms.at,
@@ -229,7 +227,7 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     limit = refund_limit(paid) + non_gateway_refunds.refundable(paid)
     if credit.amount.amount > limit:
         raise CommandRefused(
-            f"cannot refund {format_money(credit.amount)}, because only {format_money(_money(paid, limit))} of "
+            f"cannot refund {format_money(credit.amount)}, because only {format_money(paid.money(limit))} of "
             "the payment is left to refund. Reduce this refund: either choose 'deduct' to subtract the order's "
             "earlier refunds, or enter the excess amount as a fee"
         )
@@ -252,7 +250,3 @@ def _request_digest(units: Iterable[Units], request_id: str) -> str:
 
 def _refund_reason(item: returns.Return) -> RefundReason:
     return RefundReason(item.claim.problem or RefundReason.NOT_SENT) if item.claim else RefundReason.RETURNED
-
-
-def _money(view: OrderView, amount: int) -> Money:
-    return Money(amount=amount, currency=require_placed(view).total.currency)

@@ -11,7 +11,8 @@ from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 
 def change_items(view: OrderView) -> Iterator[Item]:
     """Yield the changes made in the shop, unless the order was cancelled before anything shipped."""
-    for number, change in enumerate((event.change for event in view.process.shop_changes if event.needs_review), 1):
+    changes = [event.change for event in view.process.shop_changes if event.needs_review]
+    for number, change in enumerate(changes, 1):
         key = f"shop-{number}"
         action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
         actions = [dismiss_action(view, key)]
@@ -33,7 +34,7 @@ def change_items(view: OrderView) -> Iterator[Item]:
 
 
 def conflict_items(view: OrderView) -> Iterator[Item]:
-    for key, conflict in open_conflicts(view).items() if view.process.shop.conflicts else ():
+    for key, conflict in open_conflicts(view).items():
         action = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
         if conflict.hold and can_still_ship(view) and conflict.is_shipped:

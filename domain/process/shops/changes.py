@@ -1,6 +1,5 @@
 """Decide whether an operator must review an imported order that was later changed in the online shop."""
 
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected
@@ -25,7 +24,7 @@ def needs_review(view: OrderView, change: ShopChange) -> bool:
     if not can_still_ship(view):
         return change in {ShopChange.CANCELLED, ShopChange.EDITED} and has_shipped(view)
     if change is ShopChange.UNPAID:
-        return not any(part.by.endswith(UNPAID_SUFFIX) for part in require_placed(view).settled)
+        return not any(part.by.endswith(UNPAID_SUFFIX) for part in view.placed.settled)
     return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))
 
 

@@ -17,7 +17,8 @@ def possible_unknown_skus(view: OrderView, suppliers: Mapping[str, str] | None =
 
 def unknown_sku_item(order_id: str, sku: str, supplier: str = "") -> Item:
     """Describe an order's backorder of a SKU that no warehouse knows, or only a `supplier`. Both IDs are encoded."""
-    expect, dismiss = Action(ActionName.EXPECT_STOCK, sku=sku), Action(ActionName.DISMISS, order_id, item=f"sku-{sku}")
+    expect = Action(ActionName.EXPECT_STOCK, sku=sku)
+    dismiss = Action(ActionName.DISMISS, order_id, item=f"sku-{sku}")
     if supplier:
         return Item(
             kind=Kind.UNKNOWN_SKU,
