@@ -2,7 +2,7 @@
 
 mutmut generates the mutants. Its own runner would collect the tests again for each one, and run all that call the
 mutated function. This pytest plugin collects once, records which tests execute each line, and runs only those in a
-forked process. It omits tests that are slow or need PostgreSQL, so the score is a lower bound.
+forked process. It omits nightly tests and those that need PostgreSQL, so the score is a lower bound.
 """
 
 import argparse
@@ -41,7 +41,8 @@ TESTS = """
     unit/application/projections unit/application/reconcile unit/application/reports unit/application/shipping
     unit/application/stock integration/application/commands integration/application/engine
     integration/application/orders integration/application/reports integration/application/shipping
-    integration/application/stock
+    integration/application/stock integration/domain/process/test_whole_order.py faults/recovery/test_custom_steps.py
+    faults/recovery/test_providers.py
 """
 TEXT_METHODS = {"summary", "__str__"}
 

@@ -42,6 +42,7 @@ def test_a_row_is_chosen_by_its_number_or_its_level() -> None:
 
 
 @pytest.mark.process
+@pytest.mark.night
 def test_report_has_one_line_per_row(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "table.md"
     assert main(["--row", "F55", "--row", "F99", "--markdown", str(file)]) == 0

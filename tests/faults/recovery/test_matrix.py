@@ -39,10 +39,10 @@ OUTCOMES = {
 LOST_REFUND = "SELECT 1 FROM events WHERE stream = 'payment-REFUNDED' AND type = 'RefundedExternally'"
 
 
-def matrix(*methods: str, slow: set[tuple[str, str]]) -> pytest.MarkDecorator:
-    """Combine the methods with both sets of providers. The combinations that are not in `slow` run at night."""
+def matrix(*methods: str, in_ci: set[tuple[str, str]]) -> pytest.MarkDecorator:
+    """Combine the methods with both sets of providers. The combinations that are not in `in_ci` run at night."""
     cases = [(providers, method) for providers in ("simulator", "stripe") for method in methods]
-    marked = [pytest.param(*case, marks=[] if case in slow else [pytest.mark.night]) for case in cases]
+    marked = [pytest.param(*case, marks=[] if case in in_ci else [pytest.mark.night]) for case in cases]
     return pytest.mark.parametrize(("providers", "method"), marked)
 
 
@@ -54,7 +54,7 @@ def originals(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Originals]:
 
 @matrix(
     *("plain-dump", "custom-dump", "base-backup", "point-in-time"),
-    slow={("simulator", "plain-dump"), ("stripe", "custom-dump"), ("stripe", "point-in-time")},
+    in_ci={("simulator", "plain-dump"), ("stripe", "custom-dump"), ("stripe", "point-in-time")},
 )
 def test_nothing_happens_twice_after_recover(originals: Originals, providers: str, method: str, tmp_path: Path) -> None:
     original = originals(providers)
@@ -82,7 +82,7 @@ def test_nothing_happens_twice_after_recover(originals: Originals, providers: st
         assert_sequence_increased(shop, original, webhooks)
 
 
-@matrix("plain-dump", "custom-dump", "base-backup", "point-in-time", slow={("simulator", "base-backup")})
+@matrix("plain-dump", "custom-dump", "base-backup", "point-in-time", in_ci={("simulator", "base-backup")})
 def test_workers_protect_the_orders_on_a_new_timeline_without_recover(
     originals: Originals, providers: str, method: str, tmp_path: Path
 ) -> None:
@@ -104,7 +104,7 @@ def test_workers_protect_the_orders_on_a_new_timeline_without_recover(
         assert_sequence_increased(shop, original, webhooks)
 
 
-@matrix("pg_upgrade", slow={("simulator", "pg_upgrade")})
+@matrix("pg_upgrade", in_ci={("simulator", "pg_upgrade")})
 def test_recover_finds_and_holds_nothing_after_an_upgrade(
     originals: Originals, providers: str, method: str, tmp_path: Path
 ) -> None:

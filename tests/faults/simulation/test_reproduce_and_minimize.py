@@ -10,6 +10,8 @@ from tests.faults.simulation.mutations import mutated
 from tests.faults.simulation.parallel import run_seeds
 from tests.faults.simulation.scenario import Scenario, scenario_for
 
+pytestmark = pytest.mark.night
+
 PASSING_SEED = 3
 
 

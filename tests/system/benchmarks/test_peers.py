@@ -12,6 +12,7 @@ EVENT_TYPES_BY_STREAM = """
 
 
 @pytest.mark.process
+@pytest.mark.night
 def test_the_peer_job_writes_the_same_event_types_as_orderwright_even_if_repeated(empty_database: str) -> None:
     with flow.fresh_database() as dsn, psycopg.connect(dsn, autocommit=True) as connection:
         with flow.Runtime(flow.load({"database_url": dsn}, environment={})[0]) as runtime:

@@ -33,6 +33,7 @@ def test_links_lead_to_github_anchors_and_source_files(tmp_path):
 @pytest.mark.parametrize(
     "link", ["[a](missing.md)", "![a](missing.png)", "[a](#missing)", "[a](docs/how-to/guide.md#client-submit)"]
 )
+@pytest.mark.night
 def test_a_broken_link_or_anchor_fails_the_build(tmp_path, link):
     result = build(tmp_path, link)
     assert result.returncode == 1

@@ -18,6 +18,7 @@ from orderwright.entrypoints.bootstrap import shops
 from tests.kit.servers.fake_shop import NotPossible
 from tests.kit.shop.connected import STAFF
 
+LAST_SEED = int(os.environ.get("ORDERWRIGHT_TEST_SHOP_HISTORIES", "3"))
 SKUS = ("CUP", "TEA", "JUG")
 SAFETY_STOCK = 1
 
@@ -167,7 +168,9 @@ class History:
             assert least <= self.fake.available(sku) <= most, sku
 
 
-@pytest.mark.parametrize("seed", range(1, 1 + int(os.environ.get("ORDERWRIGHT_TEST_SHOP_HISTORIES", "3"))))
+@pytest.mark.parametrize(
+    "seed", [1, *(pytest.param(seed, marks=pytest.mark.night) for seed in range(2, LAST_SEED + 1))]
+)
 def test_both_sides_agree_or_a_person_is_told(connect, seed):
     shop = connect(settings=STAFF if seed % 3 else {}, publish_stock=True, safety_stock=SAFETY_STOCK)
     history = History(shop, Random(seed))

@@ -14,6 +14,8 @@ from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.kit.contracts import settings as contract
 from tests.kit.servers.etcd import EtcdCluster
 
+pytestmark = pytest.mark.night
+
 PAUSE_S = 0.5
 
 

@@ -12,6 +12,8 @@ from tests.kit.faults import disk, network_namespace, power
 from tests.kit.faults.clocks import Clock
 from tests.kit.paths import ROOT
 
+pytestmark = pytest.mark.night
+
 CONNECT_SCRIPT = "import socket, sys; socket.create_connection(('127.0.0.1', int(sys.argv[1])), timeout=1).close()"
 CLOCK_SCRIPT = """
 import sys, threading

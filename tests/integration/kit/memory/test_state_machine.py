@@ -2,9 +2,13 @@
 
 from itertools import count
 
+import pytest
+
 from tests.kit.contracts.store_state_machine import Harness, run_store_machine
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.store import MemoryStore
+
+pytestmark = pytest.mark.night
 
 
 def test_random_operations_match_the_reference_model() -> None:

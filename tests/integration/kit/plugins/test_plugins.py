@@ -8,6 +8,8 @@ import pytest
 
 from tests.kit.paths import ROOT
 
+pytestmark = pytest.mark.night
+
 TIMEOUT = """
 import pytest
 from tests.kit.waiting import await_that

@@ -8,6 +8,8 @@ import pytest
 
 from tests.kit.servers.postgres_pair import PrimaryAndReplica
 
+pytestmark = pytest.mark.night
+
 
 @pytest.fixture
 def pair(tmp_path: Path) -> Iterator[PrimaryAndReplica]:
