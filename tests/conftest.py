@@ -17,6 +17,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+import structlog
 
 from orderwright.entrypoints.process_tuning import tune_gc
 from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -64,6 +65,14 @@ def _clean_environment() -> Iterator[None]:
         patch.delenv("DATABASE_URL", raising=False)
         for name, value in ACCEPT_DATA_LOSS_ENV.items():
             patch.setenv(name, value)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _plain_tracebacks_in_logs() -> Iterator[None]:
+    """Unless a command has configured logging, structlog needs over a second to draw a traceback with Rich."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(structlog.dev.RichTracebackFormatter, "__call__", staticmethod(structlog.dev.plain_traceback))
         yield
 
 

@@ -101,11 +101,11 @@ def postgres_server_in(folder: Path) -> Iterator[PostgresServer]:
             yield server
         return
     with EmbeddedPostgres(folder, durable=False, listen_tcp=True) as address:
-        _use_cheap_password_hash(address.dsn)
+        use_cheap_password_hash(address.dsn)
         yield PostgresServer(address.dsn)
 
 
-def _use_cheap_password_hash(dsn: str) -> None:
+def use_cheap_password_hash(dsn: str) -> None:
     """Tests open thousands of connections, and each one computes the SCRAM hash."""
     with psycopg.connect(dsn) as connection:
         if connection.info.server_version >= 160000:
