@@ -10,6 +10,7 @@ from typing import Generic, Literal, TypeAlias, TypeVar
 from orderwright.application.custom_steps.queries import OrderStep
 from orderwright.application.customer import Customer
 from orderwright.application.open_enum import OpenEnum
+from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.domain.order.events import Outcome
 from orderwright.domain.values import Units
@@ -19,33 +20,6 @@ from orderwright.domain.values import Units
 
 T = TypeVar("T")
 
-OrderStatus: TypeAlias = Literal[
-    "placed",
-    "approved",
-    "held",
-    "authorized",
-    "planned",
-    "labelled",
-    "backordered",
-    "shipped",
-    "delivered",
-    "cancelling",
-    "cancelled",
-    "closed",
-]
-PaymentStatus: TypeAlias = Literal[
-    "none",
-    "authorized",
-    "partially_paid",
-    "paid",
-    "partially_refunded",
-    "refunded",
-    "voided",
-    "overcharged",
-    "unpaid",
-    "written_off",
-]
-FulfillmentStatus: TypeAlias = Literal["unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled"]
 ParcelStatus: TypeAlias = Literal[
     "planned", "labelled", "picking", "ready_for_pickup", "shipped", "delivered", "lost", "returned", "cancelled"
 ]

@@ -6,24 +6,18 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, cast
 
-from orderwright.application.api.models import (
-    ComponentLine,
-    FulfillmentStatus,
-    Hold,
-    Order,
-    OrderEdit,
-    OrderLine,
-    OrderStatus,
-    Parcel,
-    ParcelStatus,
-    PaymentStatus,
-)
+from orderwright.application.api.models import ComponentLine, Hold, Order, OrderEdit, OrderLine, Parcel, ParcelStatus
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.projections.order_stages import (
+    ORDER_STATUSES,
+    FulfillmentStatus,
+    OrderStatus,
+    PaymentStatus,
+)
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.bundles import as_ordered
@@ -44,8 +38,6 @@ if TYPE_CHECKING:
 TrackingUrl = Callable[[str, str], str]
 """Returns the link for a carrier and a tracking number, or an empty string."""
 
-ORDER_STATUSES = {stage: stage for stage in STAGES} | {"handed_over": "shipped"}
-"""The public status of each stored pipeline stage."""
 
 _PARCEL_STATUSES = {"handed_over": "shipped", "sent_anyway": "shipped", "stood_down": "cancelled"}
 

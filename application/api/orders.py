@@ -15,9 +15,9 @@ from msgspec import Meta
 from orderwright.application.api.commands import command_operation
 from orderwright.application.api.context import Context
 from orderwright.application.api.cursors import Cursor, Limit, Paginator
-from orderwright.application.api.models import FulfillmentStatus, Order, OrderStatus, Page, PaymentStatus
+from orderwright.application.api.models import Order, Page
 from orderwright.application.api.operation import Id, Number, Operation, stored_id
-from orderwright.application.api.order_response import ORDER_STATUSES, Returnable, build_order
+from orderwright.application.api.order_response import Returnable, build_order
 from orderwright.application.api.scopes import Scope
 from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
 from orderwright.application.engine.order_runner import view_of
@@ -32,6 +32,12 @@ from orderwright.application.payments.commands import (
     WithdrawRefund,
 )
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.order_stages import (
+    ORDER_STATUSES,
+    FulfillmentStatus,
+    OrderStatus,
+    PaymentStatus,
+)
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.domain.errors import NotFound

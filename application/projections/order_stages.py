@@ -1,9 +1,12 @@
-"""Compute an order's fulfillment status and its pipeline stage, such as `placed`, `backordered` or `delivered`."""
+"""Declare the statuses of an order, and compute its fulfillment status and its pipeline stage.
+
+The API, the CLI, the dashboard and the queries all take their lists of statuses from here.
+"""
 
 from collections.abc import Sequence
-from typing import Any, Protocol
+from typing import Any, Literal, Protocol, TypeAlias, get_args
 
-STAGES = (
+OrderStatus: TypeAlias = Literal[
     "placed",
     "approved",
     "held",
@@ -11,14 +14,13 @@ STAGES = (
     "planned",
     "labelled",
     "backordered",
-    "handed_over",
+    "shipped",
     "delivered",
     "cancelling",
     "cancelled",
     "closed",
-)
-OPEN = tuple(stage for stage in STAGES if stage not in {"cancelled", "closed"})
-PAYMENTS = (
+]
+PaymentStatus: TypeAlias = Literal[
     "none",
     "authorized",
     "partially_paid",
@@ -29,8 +31,17 @@ PAYMENTS = (
     "overcharged",
     "unpaid",
     "written_off",
-)
-FULFILLMENTS = ("unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled")
+]
+FulfillmentStatus: TypeAlias = Literal["unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled"]
+
+
+PAYMENTS: tuple[str, ...] = get_args(PaymentStatus)
+FULFILLMENTS: tuple[str, ...] = get_args(FulfillmentStatus)
+ORDER_STATUSES: dict[str, str] = {"handed_over" if name == "shipped" else name: name for name in get_args(OrderStatus)}
+"""The public status of each stored pipeline stage."""
+STAGES = tuple(ORDER_STATUSES)
+FINAL_STAGES = ("cancelled", "closed")
+OPEN_STAGES = tuple(stage for stage in STAGES if stage not in FINAL_STAGES)
 
 
 class OrderProgress(Protocol):

@@ -13,15 +13,7 @@ from orderwright.application.api import bundles, events, orders, returns, shippi
 from orderwright.application.api.commands import CommandResponse, command_arguments, operation_name
 from orderwright.application.api.dispatch import check_key
 from orderwright.application.api.events import FeedEvent
-from orderwright.application.api.models import (
-    FulfillmentStatus,
-    IncomingStock,
-    Order,
-    OrderStatus,
-    Page,
-    PaymentStatus,
-    Stock,
-)
+from orderwright.application.api.models import IncomingStock, Order, Page, Stock
 from orderwright.application.api.operation import Operation, Request
 from orderwright.application.api.routes import OPERATIONS
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
@@ -30,6 +22,7 @@ from orderwright.application.commands.result import CommandResult
 from orderwright.application.feed.envelope import Envelope
 from orderwright.application.feed.reader import type_names
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry
 from orderwright.application.shipping.batch_types import PrintBatch
 from orderwright.application.submission import Refusal

@@ -11,21 +11,14 @@ from typing import Any
 import orjson
 
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.projections.order_stages import FINAL_STAGES
 from orderwright.application.shipping.commands import MarkCollected
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.demo import scenario
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
-from orderwright.entrypoints.demo.run import (
-    FINAL_STAGES,
-    POLL_INTERVAL_S,
-    DemoRun,
-    Interrupted,
-    Options,
-    StopSignal,
-    is_idle,
-)
+from orderwright.entrypoints.demo.run import POLL_INTERVAL_S, DemoRun, Interrupted, Options, StopSignal, is_idle
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 
 MAX_ORDERS = 2_000

@@ -16,6 +16,7 @@ from urllib.request import urlopen
 import orjson
 
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.projections.order_stages import FINAL_STAGES
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.entrypoints.bootstrap import Runtime, processes, settings_of
 from orderwright.entrypoints.demo import northwind, scenario, summary
@@ -27,7 +28,6 @@ from orderwright.entrypoints.supervisor import Child, Supervisor, children, free
 POLL_INTERVAL_S = 0.25
 START_TIMEOUT_S = 60.0
 SECOND_DELIVERY_AFTER_S = 4.0
-FINAL_STAGES = ("cancelled", "closed")
 TIMEOUT_S = 10.0
 
 

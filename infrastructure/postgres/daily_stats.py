@@ -7,8 +7,8 @@ from collections import Counter, defaultdict
 from datetime import datetime
 
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
+from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
-from orderwright.infrastructure.postgres.health_queries import OPEN_STAGES
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("alerts")
@@ -26,7 +26,7 @@ def read_daily_stats(dsn: str, since: datetime, until: datetime) -> DailyStats:
             for metric, currency, count, amount in connection.execute(_SQL["event_totals"], arguments):
                 orders[metric] += count
                 money[metric][currency] += amount
-        waiting = connection.execute(_SQL["waiting"], {"stages": OPEN_STAGES}).fetchall()
+        waiting = connection.execute(_SQL["waiting"], {"stages": list(OPEN_STAGES)}).fetchall()
     return DailyStats(
         accepted=orders["accepted"],
         closed=orders["closed"],

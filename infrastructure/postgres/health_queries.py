@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from orderwright.application.ports import health_queries as port
-from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.grants import TABLES
@@ -13,7 +13,6 @@ from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("health_queries")
-OPEN_STAGES = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
 DEADLINE_S = 60.0
 
 
@@ -106,21 +105,23 @@ class HealthQueries:
 
     def orders_without_jobs(self, limit: int) -> list[str]:
         """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""
-        return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
+        return [
+            order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": list(OPEN_STAGES), "limit": limit})
+        ]
 
     def orders_with_custom_steps(self, after: str, limit: int) -> list[str]:
         """Return the IDs above `after` of the open orders that have custom steps, as far as the projector has read."""
-        rows = self._rows("orders_with_custom_steps", {"stages": OPEN_STAGES, "after": after, "limit": limit})
+        rows = self._rows("orders_with_custom_steps", {"stages": list(OPEN_STAGES), "after": after, "limit": limit})
         return [order_id for (order_id,) in rows]
 
     def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
-        results = self._rows("stalled_parcels", {"stages": OPEN_STAGES, "limit": limit, "silence_s": silence_s})
+        results = self._rows("stalled_parcels", {"stages": list(OPEN_STAGES), "limit": limit, "silence_s": silence_s})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
-        return self._rows("late_picks", {"stages": OPEN_STAGES, "limit": limit})
+        return self._rows("late_picks", {"stages": list(OPEN_STAGES), "limit": limit})
 
     def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[port.OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""

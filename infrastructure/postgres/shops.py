@@ -9,7 +9,7 @@ from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.event_feed import Guard
 from orderwright.application.ports.shop_store import ShopCursor, ShopHealth, ShopOrderRow
-from orderwright.application.projections.order_stages import OPEN
+from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.queries import load
 
@@ -79,7 +79,7 @@ class PostgresShops:
         return ((shop, _row(row)) for shop, *row in self._run("units"))
 
     def unshipped_orders(self) -> Sequence[str]:
-        return [order_id for (order_id,) in self._run("unshipped_orders", stages=list(OPEN))]
+        return [order_id for (order_id,) in self._run("unshipped_orders", stages=list(OPEN_STAGES))]
 
     def health(self) -> Sequence[ShopHealth]:
         return [ShopHealth(*row) for row in self._run("health")]

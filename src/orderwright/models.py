@@ -4,22 +4,20 @@ from orderwright.application.api.models import (
     ComponentLine,
     DeadLetter,
     Document,
-    FulfillmentStatus,
     Hold,
     IncomingStock,
     Order,
     OrderEdit,
     OrderLine,
-    OrderStatus,
     Page,
     Parcel,
-    PaymentStatus,
     Stock,
     StockLevel,
 )
 from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
 from orderwright.application.custom_steps.queries import OrderStep
 from orderwright.application.customer import Customer
+from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
 from orderwright.application.returns.queries import ReturnEntry, ReturnLine
 from orderwright.application.shipping.batch_types import PrintBatch, SkippedParcel
 

@@ -21,9 +21,7 @@ __all__ = [
     "ADDRESS",
     "BREAKERS",
     "EDIT_TONES",
-    "FULFILLMENTS",
     "NAVIGATION",
-    "PAYMENTS",
     "RETURN_TONES",
     "SERVICES",
     "STAGES",
@@ -88,19 +86,6 @@ STAGES: Mapping[str, str] = {
     "cancelled": "nothing was delivered",
     "closed": "processing is complete",
 }
-PAYMENTS = (
-    "none",
-    "authorized",
-    "partially_paid",
-    "paid",
-    "partially_refunded",
-    "refunded",
-    "voided",
-    "overcharged",
-    "unpaid",
-    "written_off",
-)
-FULFILLMENTS = ("unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled")
 TONES: Mapping[str, str] = {
     **dict.fromkeys(("paid", "delivered", "fulfilled", "closed", "running"), "success"),
     **dict.fromkeys(

@@ -7,6 +7,7 @@ from typing import Any
 from werkzeug import Response
 
 from orderwright.application.orders.order_search import MAX_MATCHES
+from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
@@ -15,7 +16,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
-from orderwright.entrypoints.web.dashboard.display_text import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext

@@ -12,7 +12,7 @@ from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
-from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
+from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN_STAGES, PAYMENTS, STAGES
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
@@ -77,7 +77,7 @@ def period_totals(connection: Connection, start: datetime, end: datetime) -> Sta
 
 def count_backordered() -> Statement:
     """Return the statement that counts the orders of the `backordered` filter."""
-    return _subquery("count_in_stages", {"backordered"}), {"stages": list(OPEN)}
+    return _subquery("count_in_stages", {"backordered"}), {"stages": list(OPEN_STAGES)}
 
 
 def _parameters(connection: Connection, criteria: OrderFilter, before: int | None) -> dict[str, Any]:
@@ -108,7 +108,7 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
 
 def _by_status(filters: Mapping[str, Any]) -> Composed:
     """Build a subquery on the status index."""
-    possible = {**_STATUSES, "stage": OPEN} if "backordered" in filters else _STATUSES
+    possible = {**_STATUSES, "stage": OPEN_STAGES} if "backordered" in filters else _STATUSES
     statuses = {
         name: Literal([value for value in values if filters.get(name, value) == value])
         for name, values in possible.items()

@@ -14,7 +14,7 @@ from psycopg.sql import SQL
 
 from orderwright.application.projections import order_timeline, query_interface
 from orderwright.application.projections.envelope import from_recorded
-from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.projections.order_stages import OPEN_STAGES, STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain.process.core.actions import Action
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
@@ -184,7 +184,7 @@ class ReadModelQueries:
         `after` is the last (position, parcel number) of the previous page.
         """
         arguments = {
-            "stages": [stage for stage in STAGES if stage not in {"closed", "cancelled"}],
+            "stages": list(OPEN_STAGES),
             "warehouse": warehouse,
             "ready": ready,
             "after": after[0],

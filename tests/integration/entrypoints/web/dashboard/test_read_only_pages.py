@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from orderwright.application.breakers.model import State
-from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES
@@ -110,11 +110,7 @@ def test_settings_page_lists_settings_and_read_models(admin: Browser) -> None:
 
 
 def test_every_stage_step_and_service_has_a_label() -> None:
-    assert (tuple(display_text.STAGES), display_text.PAYMENTS, display_text.FULFILLMENTS) == (
-        STAGES,
-        PAYMENTS,
-        FULFILLMENTS,
-    )
+    assert tuple(display_text.STAGES) == STAGES
     assert set(display_text.STEPS) == set(Step)
     assert set(display_text.SERVICES) == set(BUILT_IN_DEPENDENCIES)
     assert all(display_text.spaced(reason) for reason in HoldReason)
