@@ -12,7 +12,6 @@ from orderwright.application.api import (
     returns,
     shipping,
     stock,
-    stock_changes,
     submission,
 )
 
@@ -31,7 +30,7 @@ _TABLE = (
     *dead_letters.OPERATIONS,
     *custom_steps.COMMANDS,
     *bundles.OPERATIONS,
-    *stock_changes.COMMANDS,
+    *stock.COUNT_AND_INCOMING_COMMANDS,
     *stock.INCOMING_QUERIES,
 )
 

@@ -17,6 +17,8 @@ from orderwright.application.bundles.stock import bundle_levels, complete_bundle
 from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.projections.query_interface import DeliveryRow, StockRow
 from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
+from orderwright.application.stock.count_stock import CountStock
+from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.stock.queries import StockQuery
 from orderwright.domain.id_encoding import decode_id, encode_id
 
@@ -102,4 +104,12 @@ COMMANDS = (
     command_operation(ReceiveStock, "/stock/{sku}/receive", Scope.WAREHOUSE),
     command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),
     command_operation(ReceiveDelivery, "/stock-deliveries", Scope.WAREHOUSE),
+)
+
+
+COUNT_AND_INCOMING_COMMANDS = (
+    command_operation(CountStock, "/stock/{sku}/count", Scope.WAREHOUSE),
+    command_operation(ExpectStock, "/stock/{sku}/expect", Scope.WAREHOUSE),
+    command_operation(TransferStock, "/stock/{sku}/transfer", Scope.WAREHOUSE),
+    command_operation(CancelIncomingStock, "/stock/{sku}/cancel-incoming", Scope.WAREHOUSE),
 )

@@ -1,22 +1,30 @@
 """Integrity checks that read the whole event store (`doctor --verify-all`)."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Protocol
 
-from orderwright.application.doctor import stock_snapshots
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.health_queries import OrderDiagnosis
-from orderwright.application.ports.store import EventReader
+from orderwright.application.ports.store import EventReader, StockStore
 from orderwright.application.projections.query_interface import Difference
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
+from orderwright.domain.stock import Ledger, Stock
 from orderwright.domain.streams import split_fulfillment_id
+
+SNAPSHOT_PAGE_SIZE = 1000
+
+
+class Snapshots(StockStore, Protocol):
+    def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
+        """Return a page of the streams that have a snapshot."""
 
 
 def examine(
     store: EventReader,
-    stock: stock_snapshots.Snapshots,
+    stock: Snapshots,
     diagnosis: OrderDiagnosis,
     verify_read_models: Callable[[], Sequence[Difference]],
     on_progress: Progress,
@@ -30,7 +38,7 @@ def examine(
     yield _streams(diagnosis.broken_streams())
     yield _tracking(diagnosis.shared_tracking())
     yield _stock(store, on_progress)
-    yield stock_snapshots.examine(stock)
+    yield examine_snapshots(stock)
     yield _read_models(verify_read_models())
 
 
@@ -111,3 +119,32 @@ def _read_models(differences: Sequence[Difference]) -> Finding:
             promise="P19",
         )
     return Finding(check="read models", state="ok", why="all read model rows match the events", promise="P19")
+
+
+def examine_snapshots(stock: Snapshots) -> Finding:
+    """Replay every stock stream that has a snapshot and report the first mismatch."""
+    if stream := next(_mismatched_streams(stock), None):
+        why = f"the snapshot of {stream} does not match its events"
+        fix = "run `TRUNCATE stock_snapshots;` in PostgreSQL, then restart the workers, which rebuild the snapshots"
+        return Finding(check="stock snapshots", state="fail", why=why, fix=fix, promise="P11")
+    return Finding(check="stock snapshots", state="ok", why="all stock snapshots match their events", promise="P11")
+
+
+def _mismatched_streams(stock: Snapshots) -> Iterator[str]:
+    after = ""
+    while streams := stock.snapshot_streams(after, SNAPSHOT_PAGE_SIZE):
+        after = streams[-1]
+        for stream, (state, version) in stock.snapshots(streams).items():
+            ledger = Ledger()
+            while ledger.version < version:
+                for event in stock.events({stream: ledger.version}, min(SNAPSHOT_PAGE_SIZE, version - ledger.version))[
+                    stream
+                ]:
+                    ledger.apply(event)
+            if _comparable(ledger.stock()) != _comparable(state):
+                yield stream
+
+
+def _comparable(stock: Stock) -> tuple[Stock, list[str]]:
+    """Add the order of the backorder queue, which mapping equality ignores."""
+    return stock, list(stock.backorders)

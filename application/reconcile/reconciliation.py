@@ -4,29 +4,32 @@ This module compares recorded payments with the payment gateway's transactions. 
 with a physical stock count.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Protocol
+from itertools import chain
+from typing import Protocol, get_args
 
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
-from orderwright.application.queries.point_in_time import HistoryStore
+from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reconcile.exported_payments import ExportReconciler
-from orderwright.application.reconcile.goods_reconciliation import (
-    reconcile_goods,
-    reconcile_orders,
-    reconcile_transfers,
-)
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
-from orderwright.application.reconcile.recent_payments import ReadLedger, RecentOperations
+from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ, ReadLedger, RecentOperations
 from orderwright.application.reconcile.recent_stock import RecentStockReconciler
 from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.domain import stock as stocks
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
+from orderwright.domain.reconciliation.orders import CHECKED_AFTER, order_differences
+from orderwright.domain.reconciliation.transfers import TransferReconciler
+from orderwright.domain.streams import require_order_id, warehouse_and_sku
 
 
 class ReconciledStore(QueryStore, HistoryStore, Protocol):
@@ -77,3 +80,60 @@ class ReconciliationQuery:
         else:
             yield from reconcile_stock(self.store, counted, on_progress=on_progress)
             yield from reconcile_goods(self.store)
+
+
+def reconcile_goods(store: HistoryStore) -> Iterator[Difference]:
+    """Yield the goods that were charged but not sent, sent twice, or booked twice in a transfer.
+
+    Unlike the differences of `reconcile_stock`, these do not mean that the records are damaged, so `doctor` omits them.
+    """
+    rows = chain.from_iterable(read_history(store, CHECKED_AFTER))
+    yield from reconcile_orders(store, (require_order_id(row.stream) for row in rows))
+    yield from reconcile_transfers(store)
+
+
+def reconcile_orders(store: HistoryStore, order_ids: Iterable[str]) -> Iterator[Difference]:
+    """Yield the differences between what these orders asked for, were charged for and were sent. IDs may repeat."""
+    stocked_skus = {warehouse_and_sku(stream)[1] for stream in store.stock.versions()}
+    reported = set[str]()
+    for batch in batches(order_ids, ORDERS_PER_READ):
+        for view in read_views(store, sorted(set(batch) - reported)):
+            for difference in order_differences(view, stocked_skus):
+                reported.add(view.order_id)
+                yield difference
+
+
+def reconcile_transfers(store: HistoryStore, since: datetime | None = None) -> Iterator[Difference]:
+    """Yield the differences of all transfers, or of those that changed since a time.
+
+    A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
+    """
+    changed = _changed_transfers(store, since) if since else None
+    if changed == {}:
+        return
+    start = min(changed.values()) if changed else None
+
+    def differences() -> Iterator[Difference]:
+        transfers = TransferReconciler()
+        for row in chain.from_iterable(read_history(store, get_args(stocks.BookingEvent), since=start)):
+            transfers.read(row.stream, row.event)
+        return (item for key, item in transfers.differences() if changed is None or key in changed)
+
+    if candidates := set(differences()):
+        yield from (item for item in differences() if item in candidates)
+
+
+def _changed_transfers(store: HistoryStore, since: datetime) -> dict[tuple[str, str], datetime]:
+    """Return when each transfer that changed since a time was first announced, by SKU and delivery ID."""
+    skus = defaultdict[str, set[str]](set)
+    for row in chain.from_iterable(read_history(store, (stocks.StockReceived, stocks.StockTransferred), since=since)):
+        skus[row.event.delivery].add(warehouse_and_sku(row.stream)[1])
+    starts = {}
+    for delivery in skus:
+        announcements = store.stock.announcements(delivery)
+        start = min((first.at for first in announcements.values()), default=since)  # a supplier can share the ID
+        for stream, first in announcements.items():
+            sku = warehouse_and_sku(stream)[1]
+            if first.origin and sku in skus[delivery]:
+                starts[sku, delivery] = start
+    return starts

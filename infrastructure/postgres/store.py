@@ -29,7 +29,6 @@ from orderwright.infrastructure.postgres.database import (
 from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
 from orderwright.infrastructure.postgres.event_rows import AppendCall, Integers, Texts, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
-from orderwright.infrastructure.postgres.order_versions import order_versions
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
@@ -46,6 +45,7 @@ PERIOD_CHUNK = 500_000  # index entries per statement, so that a long period can
 
 _SQL = load("events")
 _DETECT_TIMELINE_CHANGE = load("job_queue")["detect_timeline_change"]
+_ORDER_VERSIONS = load("order_versions")["order_versions"]
 _MAX_APPEND_ATTEMPTS = 4
 
 
@@ -68,7 +68,6 @@ class PostgresStore(PostgresJobQueue):
         self.person_keys = PostgresPersonKeys(self._connection)
         self.outgoing_webhooks = PostgresOutgoingWebhooks(self._database)
         self.shops = PostgresShops(self._database)
-        self.order_versions = partial(order_versions, self._database)
         self.audit_tables = PostgresAuditTables(self._database)
         self.webhooks = PostgresWebhookInbox(self._connection)
         self.restores = PostgresRestores(self._database)
@@ -114,6 +113,11 @@ class PostgresStore(PostgresJobQueue):
     def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
         with self._connection() as connection:
             return decode_rows(connection.execute(_SQL["read_imported"], {"numbers": list(numbers)}, binary=True))
+
+    def order_versions(self, order_ids: Sequence[str]) -> dict[str, str]:
+        """Return a value for each order that changes whenever the projector applies one of its events."""
+        with self._database.connection() as connection:
+            return dict(connection.execute(_ORDER_VERSIONS, {"orders": list(order_ids)}, prepare=False).fetchall())
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None

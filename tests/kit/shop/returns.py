@@ -9,7 +9,7 @@ from msgspec import structs, to_builtins
 from orderwright import commands as c
 from orderwright.application.projections import stock_levels
 from orderwright.application.projections.envelope import from_recorded
-from orderwright.application.reconcile.goods_reconciliation import reconcile_goods
+from orderwright.application.reconcile.reconciliation import reconcile_goods
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.outside import Refused
 from orderwright.domain.process import Policy

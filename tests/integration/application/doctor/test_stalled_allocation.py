@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from orderwright.application.doctor import stalled_allocation, stock_snapshots
+from orderwright.application.doctor import full_scan, stalled_allocation
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.stock import Stock
@@ -74,6 +74,6 @@ def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> N
     store = runtime.storage.store()
     state = append_stock_events(store, CUPS, TEN_RECEIVED, TEN_RECEIVED)
     store.stock.save_snapshots({CUPS: (state, 2)})
-    assert stock_snapshots.examine(runtime.storage.store().stock).state == "ok"
+    assert full_scan.examine_snapshots(runtime.storage.store().stock).state == "ok"
     store.stock.save_snapshots({CUPS: (Stock(on_hand=19), 2)})
-    assert "stock-north+cup" in stock_snapshots.examine(runtime.storage.store().stock).why
+    assert "stock-north+cup" in full_scan.examine_snapshots(runtime.storage.store().stock).why

@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.reconcile.goods_reconciliation import reconcile_transfers
+from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.domain.errors import CommandRefused, NotFound
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.shop.shop import drive

@@ -7,7 +7,7 @@ from datetime import UTC, timedelta
 import pytest
 
 from orderwright import commands as c
-from orderwright.application.reconcile.goods_reconciliation import reconcile_transfers
+from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
 from orderwright.application.stock.transfer_history import TransferHistory
