@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
-from orderwright.application.doctor.stalled_allocation import Stall
+from orderwright.application.ports.health_queries import Stall
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
 from orderwright.application.queries.display_formatting import describe_service, describe_step

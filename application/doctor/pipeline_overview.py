@@ -7,9 +7,8 @@ from datetime import datetime
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.bottleneck import Bottleneck, find_bottleneck
-from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
-from orderwright.application.ports.health_queries import SaturatedService
+from orderwright.application.ports.health_queries import SaturatedService, Stall
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.projections.query_interface import ProjectionStatus, Rate, ReadModels
 from orderwright.application.settings.runtime_settings import EffectiveSettings

@@ -4,24 +4,13 @@ Allocation counts as stalled if orders have waited for over a minute and no orde
 """
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.health_queries import JobDiagnosis
+from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.settings.runtime_settings import EffectiveSettings
 from orderwright.domain.process.core.jobs import Step
 
 STALL_AFTER_S = 60.0
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Stall:
-    """An allocation stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
-
-    orders: tuple[str, ...]
-    why: str
-    fix: str
-    is_command: bool
 
 
 def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.custom_steps.queries import OrderStep, order_steps
-from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.orders.order_status import (
@@ -22,7 +21,7 @@ from orderwright.application.orders.order_status import (
     describe_status,
 )
 from orderwright.application.ports.encryption import Decryptor, KeyStore
-from orderwright.application.ports.health_queries import JobDiagnosis
+from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize

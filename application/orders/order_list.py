@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from orderwright.application.doctor.stalled_allocation import Stall
 from orderwright.application.orders.order_search import Matches, search_orders
 from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.health_queries import Stall
 from orderwright.application.projections.query_interface import (
     ListedOrder,
     OrderFilter,

@@ -1,6 +1,7 @@
 """Interfaces and result types for the read-only database and broker queries that health checks use."""
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, NamedTuple, Protocol
 
@@ -128,6 +129,16 @@ class ServerDiagnosis(Protocol):
     def is_append_only(self) -> bool: ...
     def unexpected_grantees(self) -> list[str]: ...
     def overprivileged_roles(self) -> dict[str, list[str]]: ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stall:
+    """An allocation stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
+
+    orders: tuple[str, ...]
+    why: str
+    fix: str
+    is_command: bool
 
 
 class JobDiagnosis(Protocol):

@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.dead_letters.dead_letter_detail import DeadLetterQuery
     from orderwright.application.doctor.pipeline_overview import PipelineQuery
-    from orderwright.application.doctor.stalled_allocation import Stall
     from orderwright.application.orders.order_detail import OrderDetailQuery
     from orderwright.application.orders.order_list import OrderListQuery
     from orderwright.application.ports.encryption import KeyStore
+    from orderwright.application.ports.health_queries import Stall
     from orderwright.application.projections.query_interface import ProjectionStatus
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.jobs import JobQuery
