@@ -105,8 +105,6 @@ COMMANDS = (
     command_operation(AdjustStock, "/stock/{sku}/adjust", Scope.WAREHOUSE),
     command_operation(ReceiveDelivery, "/stock-deliveries", Scope.WAREHOUSE),
 )
-
-
 COUNT_AND_INCOMING_COMMANDS = (
     command_operation(CountStock, "/stock/{sku}/count", Scope.WAREHOUSE),
     command_operation(ExpectStock, "/stock/{sku}/expect", Scope.WAREHOUSE),

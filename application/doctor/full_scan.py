@@ -137,9 +137,8 @@ def _mismatched_streams(stock: Snapshots) -> Iterator[str]:
         for stream, (state, version) in stock.snapshots(streams).items():
             ledger = Ledger()
             while ledger.version < version:
-                for event in stock.events({stream: ledger.version}, min(SNAPSHOT_PAGE_SIZE, version - ledger.version))[
-                    stream
-                ]:
+                limit = min(SNAPSHOT_PAGE_SIZE, version - ledger.version)
+                for event in stock.events({stream: ledger.version}, limit)[stream]:
                     ledger.apply(event)
             if _comparable(ledger.stock()) != _comparable(state):
                 yield stream

@@ -1,5 +1,5 @@
-"""Read-only queries shared by the CLI, the dashboard and the API.
+"""What the queries of all subjects share: the audit log, event views, points in time, jobs and display formats.
 
-Pass order IDs and SKUs percent-encoded, as the database stores them. Results contain decoded IDs, except inside domain
-objects. Personal data is decrypted only if the caller asks for it.
+Every query takes order IDs and SKUs percent-encoded, as the database stores them. Results contain decoded IDs, except
+inside domain objects. Personal data is decrypted only if the caller asks for it.
 """

@@ -1,4 +1,8 @@
-"""The process manager, which decides what to do next for an order, and the steps that it schedules."""
+"""The process manager, which decides what to do next for an order, and the steps that it schedules.
+
+Each subject has a folder with its rules, its steps and its needs-attention items (`attention.py`). `scheduling.py` says
+when each step runs, and `steps/` registers and starts it. An import contract in `pyproject.toml` orders the subjects.
+"""
 
 from orderwright.domain.process.core.events import (
     AttentionDismissed,

@@ -1,1 +1,1 @@
-"""Rules that connect returns with the parcels, payment and stock of an order."""
+"""Rules and steps for returns and claims: what can be returned, restocking, refunds, replacements and labels."""

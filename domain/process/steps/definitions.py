@@ -12,10 +12,10 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.edits import goods as edit_goods
-from orderwright.domain.process.edits import steps as edits
+from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.orders import cancel_and_close, notifications
 from orderwright.domain.process.payments import refunds, sync_step
-from orderwright.domain.process.payments import steps as payments
+from orderwright.domain.process.payments import steps as payment_steps
 from orderwright.domain.process.returns import return_labels
 from orderwright.domain.process.shipping import parcels, picking, tracking
 from orderwright.domain.process.stock import allocation
@@ -63,15 +63,15 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.RISK: StepDefinition(
         description="assess the fraud risk",
         dependency="risk",
-        begin=payments.begin_risk,
-        conclude=payments.conclude_risk,
+        begin=payment_steps.begin_risk,
+        conclude=payment_steps.conclude_risk,
         runs_while_blocked=False,
     ),
     Step.AUTHORIZE: StepDefinition(
         description="authorize the payment",
         dependency="payment",
-        begin=payments.begin_authorize,
-        conclude=payments.conclude_authorize,
+        begin=payment_steps.begin_authorize,
+        conclude=payment_steps.conclude_authorize,
         runs_while_blocked=False,
         manual=ManualResolution(
             build_response=manual_responses.authorized,
@@ -152,8 +152,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.CAPTURE: StepDefinition(
         description="capture the payment for a parcel",
         dependency="payment",
-        begin=payments.begin_capture,
-        conclude=payments.conclude_capture,
+        begin=payment_steps.begin_capture,
+        conclude=payment_steps.conclude_capture,
         runs_while_blocked=True,
         manual=ManualResolution(
             build_response=manual_responses.captured,
@@ -194,8 +194,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.VOID: StepDefinition(
         description="void the authorization",
         dependency="payment",
-        begin=payments.begin_void,
-        conclude=payments.conclude_void,
+        begin=payment_steps.begin_void,
+        conclude=payment_steps.conclude_void,
         runs_while_blocked=True,
         manual=ManualResolution(
             build_response=manual_responses.voided,
@@ -251,7 +251,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         description="compare the payment with the provider",
         dependency="payment",
         begin=sync_step.begin_sync,
-        conclude=edits.conclude_sync,
+        conclude=edit_steps.conclude_sync,
         runs_while_blocked=True,
         failure_blocks_order=False,  # `scheduling` holds back the steps that depend on it
         implied_by=Step.AUTHORIZE,
@@ -267,14 +267,14 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.SURCHARGE: StepDefinition(
         description="take the payment for an edit",
         dependency="payment",
-        begin=edits.begin_surcharge,
-        conclude=edits.conclude_surcharge,
+        begin=edit_steps.begin_surcharge,
+        conclude=edit_steps.conclude_surcharge,
         stock_to_begin=edit_goods.stock_to_edit,
         runs_while_blocked=True,
         failure_blocks_order=False,  # the pending edit stops the parcels
         manual=ManualResolution(
-            build_response=edits.manual_response,
-            record_not_done=edits.record_not_done,
+            build_response=edit_steps.manual_response,
+            record_not_done=edit_steps.record_not_done,
             if_happened="the gateway authorized, captured or voided the payment, as the key says",
             if_not="nothing changed at the gateway, and the edit is refused",
         ),
