@@ -24,7 +24,6 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.process.payments.balance import balance
@@ -65,7 +64,7 @@ def build_order(
     """Return the order after `events`, whose `view` the caller may already have. Personal data needs `keys`."""
     summary = fold_order(events)
     view, promise = view or view_of(summary.order_id, events), promise or Promise()
-    placed, returnable = require_placed(view), returnable or Returnable()
+    placed, returnable = view.placed, returnable or Returnable()
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
         order_id=decode_id(summary.order_id),
@@ -109,7 +108,7 @@ def build_order(
 
 
 def _edit(view: OrderView, edit: Edit) -> OrderEdit:
-    request, removed = edit.request, as_ordered(require_placed(view).bundles, edit.request.units)
+    request, removed = edit.request, as_ordered(view.placed.bundles, edit.request.units)
     return OrderEdit(
         number=request.number,
         status=edit.status,
@@ -123,7 +122,7 @@ def _edit(view: OrderView, edit: Edit) -> OrderEdit:
 
 
 def _lines(view: OrderView, promise: Promise, returnable: Returnable) -> tuple[OrderLine, ...]:
-    placed = require_placed(view)
+    placed = view.placed
     left = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
     waiting = [backorder.units for backorder in view.order.backorders]
     shipped, cancelled, backordered = (
@@ -184,7 +183,7 @@ def _parcel(view: OrderView, row: Mapping[str, Any], tracking_url: TrackingUrl) 
         tracking_url=(tracking_url(carrier, tracking) or parcel.tracking_url or None) if tracking else None,
         shipped_at=parcel.left_at,
         pickup=parcel.is_pickup(),
-        ordered_lines=_decoded(as_ordered(require_placed(view).bundles, parcel.units)),
+        ordered_lines=_decoded(as_ordered(view.placed.bundles, parcel.units)),
     )
 
 

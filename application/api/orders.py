@@ -42,7 +42,6 @@ from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.domain.errors import NotFound
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.returns.eligibility import shipped_parcels
 from orderwright.domain.streams import order_id_of
 
@@ -115,7 +114,7 @@ def load_orders(context: Context, ids: Sequence[str], *, personal_data: bool) ->
         returnable = Returnable.of(view, backend.return_window, now()) if shipped_parcels(view) else None
         order = build_order(events[view.order_id], backend.tracking_url, keys, view, promise, returnable)
         if order.customer and (links := backend.customer_links()):
-            order = replace(order, status_url=links.url(view.order_id, require_placed(view).person.owner))
+            order = replace(order, status_url=links.url(view.order_id, view.placed.person.owner))
         orders[view.order_id] = order
     return orders
 

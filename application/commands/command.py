@@ -18,7 +18,7 @@ from orderwright.domain.bundles import Recipe, as_ordered, component_units, requ
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import Changes, Context, after, require_placed
+from orderwright.domain.process.core.context import Changes, Context, after
 from orderwright.domain.values import Units
 
 T = TypeVar("T")
@@ -52,7 +52,7 @@ class CommandContext(Context, frozen=True, kw_only=True):
 
     def encrypt(self, view: OrderView, note: str) -> Note:
         """Encrypt a note with the customer's key, because it may contain personal data."""
-        return self.key_store.encrypt_note(require_placed(view).person.owner, note) if self.key_store else note
+        return self.key_store.encrypt_note(view.placed.person.owner, note) if self.key_store else note
 
     def decrypt(self, note: Note) -> str | None:
         """Return the text of a stored note, or None if it was erased."""
@@ -157,7 +157,7 @@ Command = OrderCommand | StockCommand | StockBatchCommand
 
 def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the units with their SKUs as the shop spells them, in line order. Complete bundles count as such."""
-    placed = require_placed(view)
+    placed = view.placed
     lines = [line for line in placed.lines if quantities[line.number]]
     units = [Units(line=line.number, sku=line.sku, quantity=quantities[line.number]) for line in lines]
     return tuple(replace(item, sku=id_encoding.decode_id(item.sku)) for item in as_ordered(placed.bundles, units))
@@ -165,9 +165,9 @@ def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
 
 def as_units(view: OrderView, lines: Lines | None) -> tuple[Units, ...]:
     """Convert checked lines for the domain, which fills in the SKUs. A bundle's line stands for its components."""
-    return component_units(require_placed(view).bundles, dict(lines or ()).items())
+    return component_units(view.placed.bundles, dict(lines or ()).items())
 
 
 def require_bundles(view: OrderView, lines: Lines | None, limit: Counter[int], state: str) -> None:
     """Refuse too many bundles. The rules would name a component's line instead of the one that the caller gave."""
-    require_within(require_placed(view).bundles, dict(lines or ()).items(), limit, state)
+    require_within(view.placed.bundles, dict(lines or ()).items(), limit, state)

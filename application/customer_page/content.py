@@ -13,7 +13,6 @@ from orderwright.domain.bundles import as_ordered, rest_of_bundles
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.returns import ReturnStatus
@@ -82,7 +81,7 @@ def order_content(
     tracking_url: Callable[[str, str], str],
 ) -> OrderContent:
     """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number."""
-    order, placed = view.order, require_placed(view)
+    order, placed = view.order, view.placed
     visible = [p for _, p in sorted(view.fulfillments.items()) if p.units and _is_visible(p)]
     parcels = [_parcel(view, parcel, tracking_url) for parcel in visible]
     backordered = by_line(backorder.units for backorder in order.backorders)
@@ -125,7 +124,7 @@ def order_content(
 
 def items(view: OrderView, quantities: Counter[int], expected_on: Mapping[int, date] | None = None) -> list[Item]:
     """Return the units as the customer ordered them: with bundles instead of their components."""
-    placed = require_placed(view)
+    placed = view.placed
     lines = placed.lines_by_number()
     return [
         Item(

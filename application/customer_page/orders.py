@@ -27,7 +27,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderClosed, Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
 from orderwright.domain.returns import ReturnEvent, ReturnReason
@@ -124,9 +123,7 @@ class CustomerOrders:
 
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
         """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""
-        has_carrier = (
-            require_placed(order.view).service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
-        )
+        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
         label = self.settings.customer_return_labels and has_carrier
         command = CreateReturn(decode_id(order.view.order_id), lines=lines, reason=reason, approve=False, label=label)
         # The command alone would also accept no lines, a part of a bundle, or goods that shipped by mistake.
@@ -144,7 +141,7 @@ class CustomerOrders:
     def can_cancel(self, order: OpenedOrder) -> bool:
         """Return whether the customer may cancel. A hold makes no difference, because the page must not reveal it."""
         view = order.view
-        is_from_shop = require_placed(view).shop or view.process.shop.last_read  # that shop would not learn of it
+        is_from_shop = view.placed.shop or view.process.shop.last_read  # that shop would not learn of it
         is_excluded = is_from_shop or view.returns.link or view.order.is_ending() or _is_too_late(view)
         return self.settings.customer_cancellation and view.has_unshipped_goods() and not is_excluded
 
@@ -153,7 +150,7 @@ class CustomerOrders:
         view = order.view
         if self.can_cancel(order):
             command = CancelOrder(decode_id(view.order_id))
-            ordered = Counter({line.number: line.quantity for line in require_placed(view).lines})
+            ordered = Counter({line.number: line.quantity for line in view.placed.lines})
             everything = with_skus(view, ordered - by_line((*view.order.cancelled, *view.order.cancelling_units)))
             with suppress(CommandRefused):  # a double submission may have cancelled the order since
                 effect = self.handler.execute(command, actor=ACTOR, dry_run=True).effect

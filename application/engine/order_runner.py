@@ -20,7 +20,6 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, StepFailed, steps
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.orders.notifications import needs_promise_date
@@ -342,7 +341,7 @@ class _OrderRunner:
                 step_result.may_resend,
                 step_result.resend_within,
                 self._traceparent,
-                require_placed(self._view).person.owner,
+                self._view.placed.person.owner,
             )
         elif step_result.again_after is not None:
             self._rescheduled[job.key] = step_result

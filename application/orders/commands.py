@@ -26,10 +26,10 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import Changes, on_order, require_placed
+from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.shipping.goods_checks import packing_notice
-from orderwright.domain.values import Address, Money, by_line
+from orderwright.domain.values import Address, by_line
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,7 +93,7 @@ class CancelOrder(OrderCommand):
         return replace(
             money_effects.of_cancellation(view, units, is_final=is_final),
             units=with_skus(view, units),
-            owed=Money(amount=owed, currency=require_placed(view).total.currency) if owed else None,
+            owed=view.money(owed) if owed else None,
         )
 
     def notice(self, after: OrderView) -> str:
@@ -277,14 +277,14 @@ class ChangeAddress(OrderCommand):
         return on_order(view, change)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        person = _key_store(context).decrypt_person(require_placed(earlier.after).person)
+        person = _key_store(context).decrypt_person(earlier.after.placed.person)
         return person is None or person.ship_to == self.address
 
 
 def with_address(view: OrderView, address: Address, context: CommandContext) -> Sealed | None:
     """Return the order's personal data with another shipping address, or None if the address is the same."""
     key_store = _key_store(context)
-    person = key_store.decrypt_person(require_placed(view).person)
+    person = key_store.decrypt_person(view.placed.person)
     if person is None:
         raise CommandRefused(
             "the personal data of this order was erased (GDPR erasure), so its address cannot be changed"
@@ -306,7 +306,7 @@ def _key_store(context: CommandContext) -> KeyStore:
 
 def _encrypt(person: Person, view: OrderView, key_store: KeyStore) -> Sealed:
     """Encrypt personal data. This stores a new key if the order predates encryption."""
-    owner = require_placed(view).person.owner
+    owner = view.placed.person.owner
     key = key_store.key(owner) if owner else None
     if key is None:
         customer = CustomerIdentity(customer_id=person.customer_id, order_id=view.order_id, email=person.email)

@@ -24,7 +24,7 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.order.events import EditRequested, ShippingPolicy
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edits
@@ -99,10 +99,10 @@ class EditOrder(OrderCommand):
         edit = self._request(view, context, _stocked(self.new_skus(view), context))
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
-            shipped = as_ordered(require_placed(view).bundles, subtract_units(edit.units, unshipped))
+            shipped = as_ordered(view.placed.bundles, subtract_units(edit.units, unshipped))
             if not shipped:
                 raise TooLate("nothing is left to ship")
-            is_download = any(line.digital and line.number == shipped[0].line for line in require_placed(view).lines)
+            is_download = any(line.digital and line.number == shipped[0].line for line in view.placed.lines)
             raise TooLate(f"line {shipped[0].line} {'was delivered as a download' if is_download else 'has shipped'}")
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
@@ -176,12 +176,12 @@ class EditOrder(OrderCommand):
             raise OrderChanged(f"{change} of the order is in progress; review the order when it has finished")
         if view.returns.link:
             raise CommandRefused("a replacement order cannot be edited; cancel it and send another replacement")
-        if len(require_placed(view).lines) + len(self.swap) + len(self.add) > MAX_LINES:
+        if len(view.placed.lines) + len(self.swap) + len(self.add) > MAX_LINES:
             raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
 
     def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
         """Return the recipes as ordered of the lines that keep their SKU. That of an ordinary line is empty."""
-        placed = require_placed(view)
+        placed = view.placed
         lines = placed.lines_by_number()
         recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
         swapped = [(lines[swap.line], encode_id(swap.sku)) for swap in self.swap if swap.line in lines]
@@ -211,14 +211,14 @@ class EditOrder(OrderCommand):
 
     def _encrypted_payer(self, view: OrderView, context: CommandContext) -> Note:
         """Return `paid_by` encrypted. Return "" if the order has no key, or if the text only names the order's shop."""
-        if not self.paid_by or self.paid_by == require_placed(view).shop:
+        if not self.paid_by or self.paid_by == view.placed.shop:
             return ""
         note = context.encrypt(view, self.paid_by)
         return "" if note == self.paid_by else note
 
     def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
         """Require a second payment exactly if the edit costs more than the customer has approved."""
-        total = require_placed(view).total
+        total = view.placed.total
         if view.process.settled:
             new_total = editing.apply(view.order, edit, view.handed_over(), edit.at).total
             if new_total.amount > total.amount:
@@ -267,7 +267,7 @@ def _stocked(skus: set[str], context: CommandContext) -> set[str]:
 
 def _require_shippable(view: OrderView, edit: EditRequested) -> None:
     """Refuse added goods that the shipping policy would cancel at once, or that a custom step could not cover."""
-    is_cancelling = require_placed(view).policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
+    is_cancelling = view.placed.policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
     if is_cancelling and edit.out_of_stock:
         raise CommandRefused(
             f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
@@ -290,4 +290,4 @@ def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
 
 
 def _money(view: OrderView, amount: int) -> Money | None:
-    return Money(amount=amount, currency=require_placed(view).total.currency) if amount > 0 else None
+    return view.money(amount) if amount > 0 else None

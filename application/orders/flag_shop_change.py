@@ -6,7 +6,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.validation import one_of
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process import OrderView, process_stream
-from orderwright.domain.process.core.context import Changes, on_order, require_placed
+from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.events import ShopChange, ShopChangeDetected
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, needs_review
@@ -66,6 +66,6 @@ class FlagShopChange(OrderCommand):
         return event.change is self.change and self._revision_hash(earlier.before, context) in {"", event.revision}
 
     def _revision_hash(self, view: OrderView, context: CommandContext) -> str:
-        owner = require_placed(view).person.owner
+        owner = view.placed.person.owner
         key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
         return key.digest(ascii(self.revision))[:16] if key else ""

@@ -37,7 +37,6 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import after_erasure
 from orderwright.domain.process.core.attention_item import Item
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -86,7 +85,7 @@ class OrderDetail:
         backordered = possible_unknown_skus(self.view, self.suppliers)
         unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
         items = [*order_items(self.view), *unknown]
-        if items and self.is_erased(require_placed(self.view).person.owner):
+        if items and self.is_erased(self.view.placed.person.owner):
             for index, item in enumerate(items):
                 action, actions = after_erasure(self.view.order_id, item.action, item.actions)
                 items[index] = replace(item, action=action, actions=actions)
@@ -95,7 +94,7 @@ class OrderDetail:
     @property
     def components(self) -> list[OrderLine]:
         """The component lines of the bundles in `lines`."""
-        placed = require_placed(self.view)
+        placed = self.view.placed
         bundles = {bundle.line.number for bundle in placed.bundles}
         return [line for line in placed.lines if line.bundle in bundles]
 
@@ -168,7 +167,7 @@ class OrderDetailQuery:
         return OrderDetail(
             summary=summary,
             view=view,
-            lines=require_placed(view).ordered_lines(),
+            lines=view.placed.ordered_lines(),
             events=[_event(event, summary, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
             unpaid=owed,

@@ -10,7 +10,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.values import Money, Units
 
 
@@ -53,7 +52,7 @@ def second_payments(view: OrderView) -> Iterator[tuple[int, str, Money]]:
 
 def line_changes(view: OrderView) -> dict[int, str]:
     """Return what the applied edits did to each line, such as `1 replaced by edit 2`."""
-    submitted = {line.number: line.replaces or line.number for line in require_placed(view).ordered_lines()}
+    submitted = {line.number: line.replaces or line.number for line in view.placed.ordered_lines()}
     changes = defaultdict[int, list[str]](list)
     for edit in (edit for edit in view.order.edits if edit.status == "applied"):
         request, removed, not_replaced = edit.request, _removed(view, edit), Counter[int]()
@@ -70,7 +69,7 @@ def line_changes(view: OrderView) -> dict[int, str]:
 
 
 def _removed(view: OrderView, edit: Edit) -> tuple[Units, ...]:
-    return as_ordered(require_placed(view).bundles, edit.request.units)
+    return as_ordered(view.placed.bundles, edit.request.units)
 
 
 def _second_payment(view: OrderView, edit: Edit) -> str:
@@ -78,7 +77,7 @@ def _second_payment(view: OrderView, edit: Edit) -> str:
     for number, status, amount in second_payments(view):
         if number == request.number:
             return f"{format_money(amount)} {status}"
-    due = format_money(Money(amount=request.due, currency=require_placed(view).total.currency))
+    due = format_money(view.money(request.due))
     if request.paid_by:
         return f"{due} paid by {request.paid_by}"
     return f"{due} pending" if request.token and edit.status == "pending" else ""

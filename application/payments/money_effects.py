@@ -8,7 +8,6 @@ from orderwright.application.commands.result import Effect
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.payments.balance import balance, refunds_due
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund, to_release
@@ -77,4 +76,4 @@ def of_release(change: Transition) -> Effect:
 
 
 def _money(view: OrderView, amount: int) -> Money | None:
-    return Money(amount=amount, currency=require_placed(view).total.currency) if amount > 0 else None
+    return view.money(amount) if amount > 0 else None

@@ -4,7 +4,6 @@ from orderwright.application.commands.command import CommandContext
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import parse_stored_token
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 
 _ERASED = (
     "the customer's personal data was erased or is being erased, so Orderwright has no payment token to charge and "
@@ -14,7 +13,7 @@ _ERASED = (
 
 def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
     """Return the token as the order stores it. One that an earlier release stored unencrypted must still equal it."""
-    owner = require_placed(view).person.owner
+    owner = view.placed.person.owner
     if not (token and owner and context.key_store) or token in view.order.payment_tokens():
         return token
     key = context.key_store.key(owner)
@@ -25,6 +24,6 @@ def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
 
 def require_token(view: OrderView, context: CommandContext) -> None:
     """Refuse a charge if the order's payment token is encrypted with a key that is destroyed or withdrawn."""
-    token = view.order.payment_token or require_placed(view).payment_token
+    token = view.order.payment_token or view.placed.payment_token
     if context.key_store and not context.key_store.is_usable(parse_stored_token(token).owner):
         raise CommandRefused(_ERASED)

@@ -26,7 +26,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Answer, FindLostCalls, ListedCall, LostCalls, Pending
 from orderwright.domain.process import OrderView, RecoveryChecked, react, recovery
-from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.streams import order_of_key
@@ -95,7 +95,7 @@ class _RecordLostCalls(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         context = replace(context, warehouses=self.warehouses, restore=self.restore)
-        owner = require_placed(view).person.owner
+        owner = view.placed.person.owner
         keys = context.key_store
         erased = self.erased or bool(owner and keys and keys.key(owner) is None)  # also after an aborted run
         changes = recovery.record_lost_calls(view, self.response, context, erased=erased)

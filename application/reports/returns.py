@@ -16,7 +16,6 @@ from orderwright.domain import returns
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import major_units
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.streams import order_id_of
@@ -66,7 +65,7 @@ def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
 
 
 def _rows(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[ReturnRow]:
-    event, placed = recorded.event, require_placed(view)
+    event, placed = recorded.event, view.placed
     item, currency = view.returns.require(event.number), placed.total.currency
     lines = placed.lines_by_number()
     settled = event if isinstance(event, ReturnSettled) else None

@@ -21,7 +21,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced, RiskAssessed
 from orderwright.domain.order.holds import RuleHold, rule_holds
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.custom_steps.steps import current_subject
 from orderwright.domain.streams import require_order_id
 
@@ -78,7 +77,7 @@ class RulePreview:
         # The events of one worker transaction share their command ID.
         rows = [row for row in history if row.position < check.position or row.meta.command_id == check.meta.command_id]
         after = view_of(order_id, rows)
-        person = self.keys().decrypt_person(require_placed(before).person) if self._needs_person() else None
+        person = self.keys().decrypt_person(before.placed.person) if self._needs_person() else None
         try:
             differences = list(self._hold_differences(before, after))
             if person is None and self._needs_person():

@@ -13,7 +13,6 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.returns import ReplacementLinked, Resolution, ReturnStatus
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, by_line
@@ -87,7 +86,7 @@ def return_entry(view: OrderView, number: int) -> ReturnEntry:
     """Describe one return of an order. Raises `CommandRefused` if it does not exist."""
     item = view.returns.require(number)
     opened, settled, label = item.opened, item.settlement, item.label.purchased
-    bundles = require_placed(view).bundles
+    bundles = view.placed.bundles
     lines, arrived, restocked = (
         as_ordered(bundles, opened.units),
         by_line(item.restocked + item.written_off),

@@ -16,7 +16,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.order import OrderPlaced, Service
 from orderwright.domain.payment import RefundPromised
 from orderwright.domain.process import OrderView, OutsideRefundApproved
-from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.returns.replacement import Replacement
 from orderwright.domain.process.returns.settlement import Terms, could_deduct, refunded_before_restore, settle
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
@@ -62,7 +62,7 @@ class SettlingCommand(OrderCommand):
         return {view.paid_order_id(), *new} - {view.order_id}
 
     def new_skus(self, view: OrderView) -> set[str]:
-        own = {line.sku for line in require_placed(view).lines}
+        own = {line.sku for line in view.placed.lines}
         return own | set(self._encoded_skus().values()) if self.resolution is Resolution.REPLACE else set()
 
     def effect(self, change: Transition) -> Effect:
@@ -140,9 +140,9 @@ class SettlingCommand(OrderCommand):
 
     def _describes_replacement(self, replacement: OrderView, original: OrderView, context: CommandContext) -> bool:
         """Return whether the replacement was created with this request's SKUs and address."""
-        placed = require_placed(replacement)
+        placed = replacement.placed
         sent = {number: line.sku for number, line in placed.lines_by_number().items()}
-        ordered = require_placed(original).lines_by_number()
+        ordered = original.placed.lines_by_number()
         expected = {number: line.sku for number, line in ordered.items() if number in sent} | self._encoded_skus()
         first_person = (*replacement.order.former_people, placed.person)[0]
         person = context.key_store.decrypt_person(first_person) if self.address and context.key_store else None
@@ -155,7 +155,7 @@ class SettlingCommand(OrderCommand):
         return {line: encode_id(sku) for line, sku in (self.skus or {}).items()}
 
     def _replacement(self, view: OrderView, number: int, context: CommandContext) -> Replacement:
-        placed = require_placed(view)
+        placed = view.placed
         require_address(view, context)
         if self.address and placed.service is Service.PICK_UP:
             raise CommandRefused(
@@ -174,13 +174,13 @@ class SettlingCommand(OrderCommand):
 
 def require_address(view: OrderView, context: CommandContext, *, for_label: bool = False) -> None:
     """Refuse to ship to or from a customer whose personal data was erased."""
-    if for_label and require_placed(view).country == NO_ADDRESS.country:
+    if for_label and view.placed.country == NO_ADDRESS.country:
         raise CommandRefused(
             "this store pickup order has no address for a return label; the customer must bring the goods "
             "back to the store",
             field="label",
         )
-    if context.key_store and not context.key_store.is_usable(require_placed(view).person.owner):
+    if context.key_store and not context.key_store.is_usable(view.placed.person.owner):
         raise CommandRefused(
             "the customer's personal data was erased or is being erased, so there is no address for a replacement or "
             "a return label; a refund is still possible"

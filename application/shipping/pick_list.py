@@ -17,7 +17,6 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.check_requests import questioned_units
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.values import Address, Units, by_line, subtract_units
@@ -190,6 +189,6 @@ def packing_entry(view: OrderView, number: int, keys: Decryptor, *, reveal: bool
 
 def order_texts(view: OrderView, keys: Decryptor) -> tuple[dict[int, str], str]:
     """Return an order's personalization by line number, and its gift message. Both are empty after an erasure."""
-    placed = require_placed(view)
+    placed = view.placed
     person = keys.decrypt_person(placed.person)
     return placed.line_texts(person), person.gift_message if person else ""

@@ -24,7 +24,6 @@ from orderwright.application.shipping.pick_list import (
     pick_list_entry,
 )
 from orderwright.domain.fulfillment import Fulfillment
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.order_view import OrderView
 
 PAGE_SIZE = 100
@@ -144,7 +143,7 @@ class PickListPages:
         """Read these orders, and store the sort and filter values of their listed parcels."""
         for start in range(0, len(order_ids), _ORDERS_PER_READ):
             views = read_views(self._query.store, order_ids[start : start + _ORDERS_PER_READ])
-            self._query.keys().fetch(require_placed(view).person.owner for view in views)
+            self._query.keys().fetch(view.placed.person.owner for view in views)
             for view in views:
                 self._keys[view.order_id] = {n: self._keys_of(view, n) for n in view.fulfillments if is_listed(view, n)}
                 yield view

@@ -16,7 +16,6 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Service
 from orderwright.domain.personal import Person
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Address, Money
 
@@ -24,7 +23,7 @@ from orderwright.domain.values import Address, Money
 def original_person(draft: Draft) -> Person | None:
     """Return the personal data as it was imported, or None after an erasure."""
     keys = draft.context.key_store
-    people = (*draft.view.order.former_people, require_placed(draft.view).person)
+    people = (*draft.view.order.former_people, draft.view.placed.person)
     return keys.decrypt_person(people[0]) if keys else None
 
 
@@ -42,7 +41,7 @@ def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
 
 def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None:
     """Apply an address that has changed since the last read, or report why it cannot be applied."""
-    if require_placed(draft.view).service is Service.PICK_UP:
+    if draft.view.placed.service is Service.PICK_UP:
         return
     draft.remember(address=address_hash(draft, order, original))
     if draft.read.address == draft.before.address:
@@ -65,7 +64,7 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
         submission = to_submission(order, options)
     except CommandRefused:
         return
-    placed = draft.view.order.original or require_placed(draft.view)
+    placed = draft.view.order.original or draft.view.placed
     before = draft.before
     texts = {line.line_id: dict(original.line_texts).get(line.number, "") for line in placed.ordered_lines()}
     changed = []
@@ -102,6 +101,6 @@ def _loosely(address: Address) -> str:
 def _hash(draft: Draft, value: object) -> str:
     """Hash with the customer's key, so that the result says nothing after an erasure."""
     keys = draft.context.key_store
-    owner = require_placed(draft.view).person.owner
+    owner = draft.view.placed.person.owner
     key = keys.key(owner) if keys and owner else None
     return key.digest(ascii(value))[:16] if key else "changed"

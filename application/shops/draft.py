@@ -14,7 +14,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView, process_stream
-from orderwright.domain.process.core.context import Changes, after, on_order, require_placed
+from orderwright.domain.process.core.context import Changes, after, on_order
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import OrderLine, Units, by_line
@@ -80,7 +80,7 @@ class Draft:
 
     def by_shop_line(self, units: tuple[Units, ...]) -> dict[str, Counter[int]]:
         """Return quantities by line number for each of the shop's lines. Complete bundles count as their line."""
-        placed = require_placed(self.view)
+        placed = self.view.placed
         grouped = dict[str, Counter[int]]()
         lines = placed.lines_by_number()
         for number, quantity in by_line(as_ordered(placed.bundles, units)).items():
@@ -117,7 +117,7 @@ class Draft:
 
 def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRead:
     """Describe the order as it was imported, in the form of a read."""
-    placed = view.order.original or require_placed(view)
+    placed = view.order.original or view.placed
     lines = [line for line in placed.ordered_lines() if not line.digital]
     line_ids = _match_by_sku([line for line in lines if not line.line_id], order.lines)
     as_read = [

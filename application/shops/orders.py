@@ -32,7 +32,7 @@ from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import Changes, require_placed
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.shop_connection import ShopOrderRead
 from orderwright.domain.values import Money
 
@@ -113,7 +113,7 @@ class ShopOrders:
         """Yield the shop's ID of each of these orders that was imported from this platform without a connection."""
         for page in batches(order_ids, PAGE):
             for view in read_views(self._handler.store, page):
-                placed = require_placed(view)
+                placed = view.placed
                 if placed.shop.lower() == self._settings.platform and not view.process.shop.last_read:
                     yield placed.shop_order_id
 
@@ -152,7 +152,7 @@ class ShopOrders:
 
     def _link(self, row: ShopOrderRow, order: OrderSnapshot, view: OrderView) -> Outcome:
         """Connect a shop's order to the stored order that has its ID, unless that one came from elsewhere."""
-        placed = require_placed(view)
+        placed = view.placed
         read = view.process.shop.last_read
         if read and read.shop in self._other_shops and not is_from_other_shop(order.id, placed):
             problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
@@ -213,7 +213,7 @@ class ShopOrders:
     def _follow_up(self, view: OrderView) -> Changes:
         """Link a new order to the shop before any worker sees it. Its key may not be stored yet, so none is used."""
         command = self._importing.get(view.order_id)
-        now = require_placed(view).placed_at
+        now = view.placed.placed_at
         context = CommandContext(
             now=now, policy=self._handler.policy, actor=self._actor, key_store=None, dry_run=False, warehouses=()
         )

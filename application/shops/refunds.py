@@ -6,7 +6,6 @@ from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import non_gateway_refunds
@@ -23,7 +22,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     shop = draft.view.process.shop
     now = draft.context.now
     new = Money(amount=order.refunded - shop.refunded, currency=order.currency)
-    if order.currency != require_placed(draft.view).total.currency or new.amount < 0:
+    if order.currency != draft.view.placed.total.currency or new.amount < 0:
         if new.amount and order.status != "trashed":  # the trash can hide an order's refunds
             total = format_money(Money(amount=order.refunded, currency=order.currency))
             cause = "in another currency than the order's" if new.amount > 0 else "less than before"
@@ -62,7 +61,7 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
         paid = new_refund
         if has_no_money:
             paid += debt - _debt(draft.initial)  # the shop will not collect what it has just removed
-    rounding = len(require_placed(draft.view).lines)  # the shop rounds the price of each line differently
+    rounding = len(draft.view.placed.lines)  # the shop rounds the price of each line differently
     if new_refund and unpaid > 0 and abs(unpaid - new_refund) <= rounding:
         paid = unpaid
         explained = explained_before + new_refund

@@ -19,7 +19,6 @@ from orderwright.application.ports.shop_store import ShopOrderRow
 from orderwright.application.shops.api import Product
 from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.id_encoding import decode_id, encode_id
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
 
@@ -113,7 +112,7 @@ class SaleableStock:
         demand = defaultdict[str, dict[str, _Demand]](dict)
         for order_ids in batches(self.unshipped_orders(), PAGE):
             for view in read_views(self.store, order_ids):
-                digital = {line.number for line in require_placed(view).lines if line.digital}
+                digital = {line.number for line in view.placed.lines if line.digital}
                 physical = [units for units in view.order.to_plan() if units.line not in digital]
                 parcels = max(view.fulfillments, default=0)
                 for units in physical:

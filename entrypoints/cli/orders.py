@@ -187,7 +187,6 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
     """Return the order in the shape of the JSON output."""
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
-    from orderwright.domain.process.core.context import require_placed
     from orderwright.domain.process.edits.rules import revision
 
     order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
@@ -213,7 +212,7 @@ def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) 
         "steps": [asdict(step) for step in order.steps],
         "paid_at_checkout": order.paid_at_checkout,
         "unpaid": order.unpaid,
-        "settled": [structs.asdict(part) for part in require_placed(order.view).settled],
+        "settled": [structs.asdict(part) for part in order.view.placed.settled],
         "edits": [asdict(edit) for edit in edit_summaries(order.view)],
         "revision": revision(order.view),
         "attention": [item_row(item) for item in order.attention],

@@ -14,7 +14,6 @@ from orderwright.application.returns.queries import return_entry
 from orderwright.domain import returns
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 
 
 class Return(OrderPayload, frozen=True):
@@ -102,7 +101,7 @@ def _return_settled(envelope: Envelope[returns.ReturnSettled], view: OrderView) 
         lines=payload_lines(settled.units, view),
         refund=settled.refunded.amount if settled.refunded else 0,
         fee=settled.fee,
-        currency=require_placed(view).total.currency,
+        currency=view.placed.total.currency,
         replacement_id=entry.replacement_id,
     )
 

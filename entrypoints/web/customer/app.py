@@ -27,7 +27,6 @@ from orderwright.application.customer_page.links import CustomerLinks, redact_to
 from orderwright.application.customer_page.orders import CustomerOrders, OpenedOrder
 from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.order import Service
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.returns import ReturnReason
 from orderwright.entrypoints.web.customer.rendering import Access, PageRenderer
 from orderwright.entrypoints.web.trusted_proxy import TrustedProxy
@@ -180,16 +179,14 @@ class CustomerApplication:
         access = Access(
             has_postal_code=bool(order.postal_code),
             csrf=csrf,
-            address=order.person.ship_to
-            if csrf and require_placed(order.view).service is not Service.PICK_UP
-            else None,
+            address=order.person.ship_to if csrf and order.view.placed.service is not Service.PICK_UP else None,
             returnable=self._orders.returnable(order),
             return_deadline=self._orders.return_deadline(order),
             return_form=order.view.returns.next_number(),
             return_reason=reason,
             can_cancel=self._orders.can_cancel(order),
         )
-        html = self._renderer.order(self._orders.content(order), access, require_placed(order.view).language, error)
+        html = self._renderer.order(self._orders.content(order), access, order.view.placed.language, error)
         return Response(html, status, mimetype="text/html")
 
     def _message(self, name: str, status: int) -> Response:

@@ -41,7 +41,6 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
 from orderwright.domain.process.returns import eligibility
@@ -96,7 +95,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
         "actions": [] if as_of else _possible_actions(order),
-        "cancelled": by_line(as_ordered(require_placed(view).bundles, view.order.cancelled)),
+        "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),
         "returned": _returned(view),
         "claimable": [
             number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
@@ -132,7 +131,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "cancellable": form_lines(order, _cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
-        "shipping": require_placed(order.view).shipping.amount,
+        "shipping": order.view.placed.shipping.amount,
         "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
@@ -185,7 +184,7 @@ def form_lines(
     order: OrderDetail, quantities: Counter[int], *, bundles: bool = True, components: bool = True
 ) -> list[dict[str, Any]]:
     """Describe the order lines that a form offers, with their available quantities. Components follow their bundle."""
-    placed = require_placed(order.view)
+    placed = order.view.placed
     whole = {bundle.line.number: bundle.whole_in(quantities) for bundle in placed.bundles if bundles}
     lines, offered = placed.lines_by_number(), quantities + Counter(whole)
     return [
@@ -213,15 +212,13 @@ def price_breakdown(placed: OrderPlaced) -> list[tuple[str, int]]:
 
 
 def _edited_out(view: OrderView) -> Counter[int]:
-    return by_line(as_ordered(require_placed(view).bundles, view.order.edited_out))
+    return by_line(as_ordered(view.placed.bundles, view.order.edited_out))
 
 
 def _returned(view: OrderView) -> Counter[int]:
     """Return the quantities that came back, by line. A bundle's line counts the bundles that came back complete."""
     received = sum((item.received() for item in view.returns.billed().values()), Counter[int]())
-    return received + Counter(
-        {bundle.line.number: bundle.whole_in(received) for bundle in require_placed(view).bundles}
-    )
+    return received + Counter({bundle.line.number: bundle.whole_in(received) for bundle in view.placed.bundles})
 
 
 def _line_amounts(order: OrderDetail) -> dict[int, int]:
@@ -235,7 +232,7 @@ def _line_amounts(order: OrderDetail) -> dict[int, int]:
 
 def _edited_breakdown(order: OrderDetail) -> list[tuple[str, int]]:
     """Return the price breakdown for the current lines. Removed units take their share of tax and discount along."""
-    placed = require_placed(order.view)
+    placed = order.view.placed
     _, *others = price_breakdown(order.view.order.original or placed)
     rows = [("Subtotal", sum(_line_amounts(order).values())), *others]
     if rest := placed.total.amount - sum(amount for _, amount in rows):

@@ -20,7 +20,6 @@ from orderwright.application.shipping.item_codes import matching_skus
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.values import by_line
@@ -176,7 +175,7 @@ def _scan_item(context: RequestContext, box: _Box, code: str) -> str:
 
 def _identify(context: RequestContext, box: _Box, code: str) -> tuple[str, int]:
     """Return the SKU and quantity of `CODE` or `QUANTITY*CODE`. Raise `CommandRefused` unless the parcel has the SKU."""
-    placed, products = require_placed(box.view), context.services.runtime.settings.products
+    placed, products = box.view.placed, context.services.runtime.settings.products
     known = {decode_id(line.sku) for line in (*placed.lines, *placed.ordered_lines())}
     skus, quantity = matching_skus(code, known, products), 1
     if not skus and (match := _WITH_QUANTITY.fullmatch(code)):
@@ -227,7 +226,7 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
 
 def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[str, Any]:
     """Describe the contents. Personalization and gift messages are personal data, so showing them is logged."""
-    placed = require_placed(box.view)
+    placed = box.view.placed
     person = context.services.runtime.queries.pick_list.keys().decrypt_person(placed.person)
     texts, order_lines = placed.line_texts(person), {line.number: line for line in placed.lines}
     bundles = {bundle.line.number: decode_id(bundle.line.sku) for bundle in placed.bundles}

@@ -14,7 +14,6 @@ from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.context import require_placed
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
@@ -73,7 +72,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "is_late": not unbilled and bool(quantities - eligibility.units_within_window(view, window, handler.now())),
         "window_days": window.days,
         "currency": order.summary.currency,
-        "shipping": require_placed(paid).shipping.amount,
+        "shipping": paid.placed.shipping.amount,
         "warehouses": [warehouse.id for warehouse in runtime.settings.warehouses],
         "choices": {"reason": ReturnReason, "problem": ParcelProblem},
     }
