@@ -11,15 +11,7 @@ from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.custom_steps.queries import OrderStep, order_steps
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.service_messages import reveal_message
-from orderwright.application.orders.order_status import (
-    BlockingReason,
-    describe_backorder,
-    describe_custom_steps,
-    describe_holds,
-    describe_open_returns,
-    describe_outcome,
-    describe_status,
-)
+from orderwright.application.orders import order_status
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
@@ -70,7 +62,7 @@ class OrderDetail:
     runs: Sequence[JobRow]
     unpaid: Sequence[int]
     stall: Stall | None
-    status: BlockingReason
+    status: order_status.BlockingReason
     is_unknown_sku: Callable[[str], bool]
     suppliers: Mapping[str, str]
     is_erased: Callable[[str], bool]
@@ -184,13 +176,13 @@ class OrderDetailQuery:
 
     def _status(
         self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
-    ) -> BlockingReason:
+    ) -> order_status.BlockingReason:
         services = {job.parked_on or dependency_of(job) for job in jobs if job.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
         lease_owner = next((job.holder for job in jobs if job.state == "running" and job.holder), None)
         worker = self.diagnosis.holder(lease_owner) if lease_owner else ""
         stalled = stall.why if stall else ""
-        return describe_status(
+        return order_status.describe_status(
             summary,
             jobs,
             breakers,
@@ -198,10 +190,10 @@ class OrderDetailQuery:
             worker=worker,
             stalled=stalled,
             unpaid=is_unpaid,
-            hold=describe_holds(view),
-            wait=describe_custom_steps(view),
-            backorder=describe_backorder(view, self.promises.of_orders([view])[0]),
-            returns=describe_open_returns(view),
+            hold=order_status.describe_holds(view),
+            wait=order_status.describe_custom_steps(view),
+            backorder=order_status.describe_backorder(view, self.promises.of_orders([view])[0]),
+            returns=order_status.describe_open_returns(view),
         )
 
 
@@ -227,15 +219,17 @@ def _holds_step_data(entry: OrderEvent) -> bool:
     return isinstance(event, CustomStepReturned) or (isinstance(event, CustomStepSignaled) and event.outcome == "done")
 
 
-def _past(last: RecordedEvent) -> BlockingReason:
-    return BlockingReason("waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at)
+def _past(last: RecordedEvent) -> order_status.BlockingReason:
+    return order_status.BlockingReason(
+        "waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at
+    )
 
 
 def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
     event, summary = recorded.event, summarize(recorded.event)
     if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:
         change = "closed" if isinstance(event, OrderClosed) else "outcome corrected"
-        summary = f"{change}: {describe_outcome(event.outcome, order.parcel_details)}"
+        summary = f"{change}: {order_status.describe_outcome(event.outcome, order.parcel_details)}"
     return OrderEvent(
         recorded=recorded,
         stream=decode_id(recorded.stream),
