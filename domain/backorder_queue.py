@@ -33,29 +33,40 @@ class Entry(NamedTuple):
     claim: Claim
 
 
+class _Total(NamedTuple):
+    """The units that wait at one `home` and may come from the same warehouses."""
+
+    home: str
+    only_at: tuple[str, ...]
+    quantity: int
+
+
 class BackorderQueue:
     """A view of one SKU's ledgers, by warehouse."""
 
     def __init__(self, sku: str, ledgers: Mapping[str, Ledger]) -> None:
-        self._sku = sku
+        self.sku = sku
         self._ledgers = dict(sorted(ledgers.items()))
 
     def entries(self) -> Iterator[Entry]:
         """Yield the waiting orders, oldest first, including those that only keep their place."""
         return merge(*map(self._entries_at, self._ledgers), key=lambda entry: entry.since)
 
+    def unallocated(self) -> dict[str, int]:
+        """Return the units that belong to no parcel, by warehouse."""
+        return {warehouse: max(0, ledger.stock().unallocated()) for warehouse, ledger in self._ledgers.items()}
+
     def next_place(self, now: datetime) -> datetime:
         """Return a `Claim.since` that comes after all others, even if the clock has not advanced."""
-        return max([now, *filter(None, (ledger.last_since() for ledger in self._ledgers.values()))]) + _TICK
+        last_places = [ledger.last_since() or now for ledger in self._ledgers.values()]
+        return max([now, *last_places]) + _TICK
 
     def bundles(self) -> set[Recipe]:
         """Return the bundles for which orders wait."""
-        return {
-            bundle
-            for ledger in self._ledgers.values()
-            for (_, bundle), units in ledger.demand.items()
-            if units and bundle
-        }
+        bundles = set()
+        for ledger in self._ledgers.values():
+            bundles |= {bundle for (_, bundle), units in ledger.demand.items() if units and bundle}
+        return bundles
 
     def available_to(
         self, order_id: str, needed: int, since: datetime | None = None, parts: Iterable["BackorderQueue"] = ()
@@ -66,28 +77,31 @@ class BackorderQueue:
         queues of the other SKUs of `bundles`.
         """
         stocks = {warehouse: ledger.stock() for warehouse, ledger in self._ledgers.items()}
-        queues = {queue._sku: queue for queue in (self, *parts)}  # noqa: SLF001
-        free_by_sku = {sku: queue._unallocated() for sku, queue in queues.items()}  # noqa: SLF001
-        free = free_by_sku[self._sku]
+        queues = [self, *parts]
+        free_by_sku = _unallocated_by_sku(queues)
+        free = free_by_sku[self.sku]
         stocked = [warehouse for warehouse, units in free.items() if units]
         own = next((stock.claim_of(order_id) for stock in stocks.values() if order_id in stock.backorders), None)
+        queued = order_id if own else None
         place = (own.since or BEFORE_ALL) if own else since
 
-        has_whole_bundle = any(_whole(bundle, free_by_sku, name) for bundle in self.bundles() for name in stocked)
-        if has_whole_bundle and len(stocked) > 1:
-            entries = merge(*(queue.entries() for queue in queues.values()), key=_place)
-            return self._walk(entries, free_by_sku, order_id if own else None, place)
+        # Where a bundle reserves its units depends on its other parts, so their queues count too.
+        if len(stocked) > 1 and self._has_whole_bundle(free_by_sku):
+            return self._walk(_merged_entries(queues), free_by_sku, queued, place)
+        # Each warehouse that has a queue has enough for all of it, and for this order.
         if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
             return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
+        # If some orders are limited to certain warehouses, what is left depends on the sequence of the orders.
         totals = self._usable_totals(free)
-        sequence_matters = len(totals) > 1 and any(only_at for _, only_at, _ in totals)
-        if sequence_matters:
-            return self._walk(self.entries(), free_by_sku, order_id if own else None, place)
+        if len(totals) > 1 and any(total.only_at for total in totals):
+            return self._walk(self.entries(), free_by_sku, queued, place)
+        # Otherwise sums are enough: those of the whole queue if that leaves enough, or else of the orders ahead.
         left = _left_by(totals, free)
         if place is None or not totals or all(left[warehouse] >= needed for warehouse in stocked):
             return left
-        kinds = {(home, only_at) for home, only_at, _ in totals}
-        return _left_by([(*kind, self._ahead(*kind, order_id, place)) for kind in kinds], free)
+        kinds = {(total.home, total.only_at) for total in totals}
+        ahead = [_Total(home, only_at, self._ahead(home, only_at, order_id, place)) for home, only_at in kinds]
+        return _left_by(ahead, free)
 
     def orders_behind_bundle(self, order_id: str, parts: Iterable["BackorderQueue"]) -> list[str]:
         """Return the orders behind this one that are limited to some warehouses, and that find units there.
@@ -95,20 +109,20 @@ class BackorderQueue:
         A bundle that becomes complete at one warehouse gives up the units that it reserved at the others. No event
         records that, so `gainers` cannot find the orders that get those units.
         """
-        if not any(only_at for _, only_at, _ in self._usable_totals(self._unallocated())):
-            return []
         queues = [self, *parts]
-        free = {queue._sku: queue._unallocated() for queue in queues}  # noqa: SLF001
-        if not any(_whole(bundle, free, name) for bundle in self.bundles() for name in self._ledgers):
+        free_by_sku = _unallocated_by_sku(queues)
+        free = free_by_sku[self.sku]
+        if not (self._has_limited_order(free) and self._has_whole_bundle(free_by_sku)):
             return []
         found = []
         is_behind = False
-        for entry in self._turns(merge(*(queue.entries() for queue in queues), key=_place), free):
-            if entry.sku != self._sku:
+        for entry in self._turns(_merged_entries(queues), free_by_sku):
+            if entry.sku != self.sku:
                 continue
-            if is_behind and entry.quantity and any(free[self._sku].get(name) for name in entry.claim.only_at):
+            if is_behind and entry.quantity and any(free.get(warehouse) for warehouse in entry.claim.only_at):
                 found.append(entry.order_id)
-            is_behind = is_behind or entry.order_id == order_id
+            if entry.order_id == order_id:
+                is_behind = True
         return found
 
     def gainers(self, changes: Mapping[str, int], may_be_whole: Callable[[Recipe, str], bool]) -> list[Entry]:
@@ -118,6 +132,7 @@ class BackorderQueue:
         """
         if not self._may_have_gainers(changes, may_be_whole):
             return []
+        # Compare each order's share now with its share while the events are undone.
         shares = list(self._shares())
         undone = {warehouse: self._ledgers[warehouse].rewind(count) for warehouse, count in changes.items()}
         before = {entry.order_id: share for entry, share in self._shares()}
@@ -130,36 +145,41 @@ class BackorderQueue:
         stock = self._ledgers[home].stock()
         for order_id, quantity in stock.backorders.items():
             claim = stock.claim_of(order_id)
-            yield Entry(claim.since or BEFORE_ALL, order_id, self._sku, home, quantity, claim)
+            yield Entry(claim.since or BEFORE_ALL, order_id, self.sku, home, quantity, claim)
 
-    def _unallocated(self) -> dict[str, int]:
-        return {warehouse: max(0, ledger.stock().unallocated()) for warehouse, ledger in self._ledgers.items()}
+    def _has_whole_bundle(self, free: Mapping[str, Mapping[str, int]]) -> bool:
+        """Return whether any warehouse has all parts of a waiting bundle. `free` is by SKU and warehouse."""
+        return any(_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in self._ledgers)
 
-    def _usable_totals(self, free: Mapping[str, int]) -> list[tuple[str, tuple[str, ...], int]]:
-        """Return (home, `only_at`, quantity) for each kind of waiting order that can use some of the free units."""
-        return [
-            (home, only_at, quantity)
-            for home, ledger in self._ledgers.items()
-            for (only_at, _), quantity in ledger.demand.items()
-            if quantity and any(free.get(warehouse) for warehouse in only_at or free)
-        ]
+    def _has_limited_order(self, free: Mapping[str, int]) -> bool:
+        """Return whether an order that only some warehouses may ship can use any of the free units."""
+        return any(total.only_at for total in self._usable_totals(free))
+
+    def _usable_totals(self, free: Mapping[str, int]) -> list[_Total]:
+        """Return the total of each kind of waiting order that can use some of the free units."""
+        totals = []
+        for home, ledger in self._ledgers.items():
+            for (only_at, _), quantity in ledger.demand.items():
+                if quantity and any(free.get(warehouse) for warehouse in only_at or free):
+                    totals.append(_Total(home, only_at, quantity))
+        return totals
 
     def _walk(
         self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
     ) -> dict[str, int]:
         """Reserve for one order after the other, up to the `queued` order or else to `place`, and return the rest."""
         for entry in self._turns(entries, free):
-            is_own = entry.order_id == queued and entry.sku == self._sku
-            is_reached = is_own if queued else place is not None and entry.since > place
-            if is_reached:
+            is_own = entry.order_id == queued and entry.sku == self.sku
+            is_newer = not queued and place is not None and entry.since > place
+            if is_own or is_newer:
                 break
-        return free[self._sku]
+        return free[self.sku]
 
     def _turns(self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]]) -> Iterator[Entry]:
         """Yield each order's entries and then take its units out of `free`, until no unit of this SKU is left."""
         begun = defaultdict[str, Counter[str]](Counter)
         for (_, order_id), group in groupby(entries, key=_place):
-            if not any(free[self._sku].values()):
+            if not any(free[self.sku].values()):
                 return
             order = list(group)
             yield from order
@@ -167,14 +187,16 @@ class BackorderQueue:
 
     def _ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
         """Add up the units of one kind that wait at `home` ahead of an order, until they need all the stock."""
-        stock, total = self._ledgers[home].stock(), 0
-        enough = sum(self._unallocated().values())
+        stock = self._ledgers[home].stock()
+        all_stock = sum(self.unallocated().values())
         own_home = next((name for name, ledger in self._ledgers.items() if order_id in ledger.stock().backorders), home)
-        is_home = order_id in stock.backorders
+        is_queued_here = order_id in stock.backorders
+        total = 0
         for other, quantity in stock.backorders.items():
             claim = stock.claim_of(other)
-            is_reached = other == order_id if is_home else (claim.since or BEFORE_ALL, home) > (place, own_home)
-            if is_reached or total >= enough:
+            is_newer = (claim.since or BEFORE_ALL, home) > (place, own_home)  # the warehouse's ID breaks a tie
+            is_reached = other == order_id if is_queued_here else is_newer
+            if is_reached or total >= all_stock:
                 break
             if claim.only_at == only_at:
                 total += quantity
@@ -182,7 +204,7 @@ class BackorderQueue:
 
     def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
         """Yield what each order can get: in total, or by warehouse if a bundle needs the units in one place."""
-        free = self._unallocated()
+        free = self.unallocated()
         displaced = 0
         for entry in self.entries():
             if not any(free.values()):
@@ -200,7 +222,7 @@ class BackorderQueue:
         """Check from the totals alone whether any order might gain. Filling a backorder normally frees nothing."""
         if not any(ledger.stock().backordered for ledger in self._ledgers.values()):
             return False
-        free = self._unallocated()
+        free = self.unallocated()
         if not self._usable_totals(free):
             return False
         effects = {warehouse: ledger.effect(changes.get(warehouse, 0)) for warehouse, ledger in self._ledgers.items()}
@@ -208,9 +230,8 @@ class BackorderQueue:
             return True
         stocked = [warehouse for warehouse, effect in effects.items() if free[warehouse] or effect.had_stock]
         not_reduced = [warehouse for warehouse, effect in effects.items() if effect.freed >= 0]
-        has_restriction = any(only_at for _, only_at, _ in self._usable_totals(free))
         may_ship_bundle = any(may_be_whole(bundle, name) for bundle in self.bundles() for name in not_reduced)
-        if len(stocked) > 1 and (has_restriction or may_ship_bundle):  # it matters where the units are
+        if len(stocked) > 1 and (self._has_limited_order(free) or may_ship_bundle):  # it matters where the units are
             return any(effect.freed > 0 for effect in effects.values())
         was_short = any(effect.was_short for effect in effects.values())
         return was_short and sum(effect.freed for effect in effects.values()) > 0
@@ -223,7 +244,16 @@ def _place(entry: Entry) -> tuple[datetime, str]:
     return entry.since, entry.order_id
 
 
+def _merged_entries(queues: Iterable[BackorderQueue]) -> Iterator[Entry]:
+    return merge(*(queue.entries() for queue in queues), key=_place)
+
+
+def _unallocated_by_sku(queues: Iterable[BackorderQueue]) -> dict[str, dict[str, int]]:
+    return {queue.sku: queue.unallocated() for queue in queues}
+
+
 def _whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str) -> int:
+    """Return how many complete bundles the warehouse has."""
     return min(free.get(part.sku, {}).get(warehouse, 0) // part.quantity for part in bundle)
 
 
@@ -233,25 +263,29 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
     After an edit, a bundle's parts can have different places. `begun` counts, by warehouse, the order's bundles of
     which it has reserved the earlier parts.
     """
-    in_bundles = Counter[str]()
-    needed = {entry.sku: entry.quantity for entry in entries}
+    unreserved = {entry.sku: entry.quantity for entry in entries}
     for entry in entries:
         bundle = entry.claim.bundle
-        parts = tuple(part for part in bundle if part.sku in needed)
-        for warehouse in (*begun, entry.home, *(entry.claim.only_at or free[entry.sku])) if parts else ():
-            missing = min((needed[part.sku] - in_bundles[part.sku]) // part.quantity for part in parts)
-            completed = min(begun[warehouse], _whole(parts, free, warehouse))
-            count = min(missing, max(completed, _whole(bundle, free, warehouse)))
-            if count and parts != bundle:
+        parts = tuple(part for part in bundle if part.sku in unreserved)  # those that wait at this place
+        if not parts:
+            continue
+        others = entry.claim.only_at or free[entry.sku]
+        for warehouse in (*begun, entry.home, *others):
+            missing = min(unreserved[part.sku] // part.quantity for part in parts)
+            completable = min(begun[warehouse], _whole(parts, free, warehouse))
+            count = min(missing, max(completable, _whole(bundle, free, warehouse)))
+            if not count:
+                continue
+            if parts != bundle:
                 begun[warehouse] = count
-            for part in parts if count else ():
+            for part in parts:
                 free[part.sku][warehouse] -= count * part.quantity
-                in_bundles[part.sku] += count * part.quantity
+                unreserved[part.sku] -= count * part.quantity
     for entry in entries:
-        _reserve(free[entry.sku], entry.home, entry.claim.only_at, max(0, entry.quantity - in_bundles[entry.sku]))
+        _reserve(free[entry.sku], entry.home, entry.claim.only_at, max(0, unreserved[entry.sku]))
 
 
-def _left_by(totals: Iterable[tuple[str, tuple[str, ...], int]], free: Mapping[str, int]) -> dict[str, int]:
+def _left_by(totals: Iterable[_Total], free: Mapping[str, int]) -> dict[str, int]:
     left = dict(free)
     for home, only_at, quantity in totals:
         _reserve(left, home, only_at, quantity)

@@ -63,7 +63,8 @@ def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tup
     The amount, tax, discount, share and weight each add up to the line's. The components of any number of bundles also
     cost exactly what that many units of the line would cost.
     """
-    weights, count = [part.price_weight * part.quantity for part in recipe], line.quantity
+    count = line.quantity
+    weights = [part.price_weight * part.quantity for part in recipe]
     amounts = _split_per_bundle(line.amount, count, weights)
     shares = spread(line.share, amounts if line.amount else weights)
     submitted = [amount - share for amount, share in zip(amounts, shares, strict=True)]
@@ -94,7 +95,9 @@ def expand_lines(
     lines: Sequence[OrderLine], recipes: Recipes, first: int
 ) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
     """Expand every line whose SKU has a recipe. Return the values for `OrderPlaced.lines` and `OrderPlaced.bundles`."""
-    ordinary, components, bundles = [], list[OrderLine](), []
+    ordinary: list[OrderLine] = []
+    components: list[OrderLine] = []
+    bundles: list[BundleLine] = []
     for line in lines:
         if recipe := recipes.get(line.sku):
             bundle, parts = expand(line, recipe, first + len(components))
@@ -132,9 +135,12 @@ def as_ordered(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[U
     if not bundles:
         return tuple(units)
     quantities = by_line(units)
-    counts = [(bundle, count) for bundle in bundles if (count := bundle.whole_in(quantities))]
-    rest = subtract_units(units, [item for bundle, count in counts for item in bundle.units(count)])
-    whole = [Units(line=bundle.line.number, sku=bundle.line.sku, quantity=count) for bundle, count in counts]
+    rest = tuple(units)
+    whole = []
+    for bundle in bundles:
+        if count := bundle.whole_in(quantities):
+            rest = subtract_units(rest, bundle.units(count))
+            whole.append(Units(line=bundle.line.number, sku=bundle.line.sku, quantity=count))
     return add_units((), [*rest, *whole])
 
 
@@ -147,7 +153,8 @@ def loose_components(bundles: Sequence[BundleLine], units: Sequence[Units]) -> t
 def rest_of_bundles(bundles: Sequence[BundleLine], units: Sequence[Units]) -> tuple[Units, ...]:
     """Return the components that `units` lack to form complete bundles."""
     quantities = by_line(units)
-    return subtract_units([item for bundle in bundles for item in bundle.units(bundle.needed_for(quantities))], units)
+    complete = [item for bundle in bundles for item in bundle.units(bundle.needed_for(quantities))]
+    return subtract_units(complete, units)
 
 
 def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice: str = "") -> None:
@@ -167,7 +174,8 @@ def require_within(
     """Raise `CommandRefused` if a pair names more bundles than `limit` contains. The error names the bundle's line."""
     requested = dict(lines)
     for bundle in bundles:
-        if requested.get(bundle.line.number, 0) > (whole := bundle.whole_in(limit)):
+        whole = bundle.whole_in(limit)
+        if requested.get(bundle.line.number, 0) > whole:
             parts = ", ".join(str(number) for number in bundle.numbers() if limit[number])
             hint = f"; the components that are left have the lines {parts}" if parts and not whole else ""
             problem = f"line {bundle.line.number} has {whole} complete bundle(s) {action}{hint}"

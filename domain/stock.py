@@ -190,27 +190,7 @@ def movements(event: StockEvent) -> dict[str, int]:
             return {}
 
 
-# --- commands ---
-
-
-class Receive(Struct, frozen=True, kw_only=True):
-    """Add an inbound delivery to the stock on hand."""
-
-    quantity: int
-    delivery: str
-    at: datetime
-
-
-class Allocate(Struct, frozen=True, kw_only=True):
-    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command.
-
-    The caller checks that no older order needs the units. With `additional`, the parcel may already have an allocation.
-    """
-
-    fulfillment_id: str
-    order_id: str
-    quantity: int
-    additional: bool = False
+# --- state ---
 
 
 class Claim(Struct, frozen=True, kw_only=True, gc=False):
@@ -223,72 +203,6 @@ class Claim(Struct, frozen=True, kw_only=True, gc=False):
 
 
 _PLAIN_CLAIM = Claim()
-
-
-class Backorder(Struct, frozen=True, kw_only=True):
-    """Set an order's backordered quantity. A quantity of 0 only keeps its queue position."""
-
-    order_id: str
-    quantity: int
-    claim: Claim = _PLAIN_CLAIM
-
-
-class Leave(Struct, frozen=True, kw_only=True):
-    """Remove an order from the backorder queue."""
-
-    order_id: str
-
-
-class Release(Struct, frozen=True, kw_only=True):
-    """Release `quantity` units of a parcel's allocation, or all of it if None."""
-
-    fulfillment_id: str
-    quantity: int | None = None
-
-
-class ConfirmShipped(Struct, frozen=True, kw_only=True):
-    """Deduct a parcel's allocated units from the stock on hand."""
-
-    fulfillment_id: str
-
-
-class Adjust(Struct, frozen=True, kw_only=True):
-    """Correct the stock on hand by `quantity`. It cannot fall below the allocated quantity."""
-
-    quantity: int
-    reason: str
-    by: str
-    at: datetime
-
-
-class Expect(Struct, frozen=True, kw_only=True):
-    """Announce or change a delivery of `quantity` units in total, of which `received` have already arrived.
-
-    A change without `expected_on` keeps the date.
-    """
-
-    delivery: str
-    quantity: int
-    received: int
-    expected_on: date | None
-    by: str
-    at: datetime
-    origin: str = ""
-
-
-class Record(Struct, frozen=True, kw_only=True):
-    """Record a count, or a change to a transfer or delivery.
-
-    With `has_left`, a transfer needs no free units, because it only corrects where earlier units went.
-    """
-
-    event: BookingEvent
-    has_left: bool = False
-
-
-StockCommand = Receive | Allocate | Backorder | Leave | Release | ConfirmShipped | Adjust | Expect | Record
-
-# --- state ---
 
 
 class Incoming(Struct, frozen=True, kw_only=True):
@@ -329,50 +243,6 @@ class Stock(Struct, frozen=True, kw_only=True):
         return self.claims.get(order_id, _PLAIN_CLAIM)
 
 
-def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
-    """Return the events that `command` produces; none if it was already applied.
-
-    Raises `CommandRefused` if the current state does not allow the command.
-    """
-    match command:
-        case Receive():
-            return _receive(command, stock)
-        case Allocate():
-            return _allocate(command, stock)
-        case Backorder(order_id=order_id, quantity=quantity, claim=claim):
-            is_same = stock.backorders.get(order_id) == quantity and stock.claim_of(order_id) == claim
-            return [] if is_same else [StockBackordered(order_id=order_id, quantity=quantity, **asdict(claim))]
-        case Leave(order_id=order_id):
-            return [BackorderWithdrawn(order_id=order_id)] if order_id in stock.backorders else []
-        case Release(fulfillment_id=fulfillment_id, quantity=quantity):
-            allocated = stock.allocations.get(fulfillment_id, 0)
-            allocated = allocated if quantity is None else min(allocated, quantity)
-            return [AllocationReleased(fulfillment_id=fulfillment_id, quantity=allocated)] if allocated else []
-        case ConfirmShipped(fulfillment_id=fulfillment_id):
-            allocated = stock.allocations.get(fulfillment_id, 0)
-            if allocated > stock.on_hand:
-                raise CommandRefused(
-                    f"not enough stock to ship the parcel: only {stock.on_hand} on hand, {allocated} to ship",
-                    field="quantity",
-                )
-            return [StockShipped(fulfillment_id=fulfillment_id, quantity=allocated)] if allocated else []
-        case Adjust():
-            if command.quantity == 0:
-                return []
-            if stock.on_hand + command.quantity < stock.allocated:
-                raise CommandRefused(
-                    f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
-                    field="quantity",
-                )
-            return [StockAdjusted(quantity=command.quantity, reason=command.reason, by=command.by, at=command.at)]
-        case Expect():
-            return _expect(command, stock)
-        case Record():
-            return _record(command, stock)
-        case _:
-            assert_never(command)
-
-
 def fold(events: Iterable[StockEvent], state: Stock | None = None) -> Stock:
     """Apply `events` to `state` (by default empty stock) and return the result."""
     ledger = Ledger(state or Stock())
@@ -386,56 +256,194 @@ def evolve(stock: Stock, event: StockEvent) -> Stock:
     return fold([event], stock)
 
 
-def _receive(command: Receive, stock: Stock) -> Sequence[StockEvent]:
-    if command.quantity <= 0:
-        raise CommandRefused("must be at least 1", field="quantity")
-    incoming = stock.incoming.get(command.delivery)
-    transferred = min(command.quantity, incoming.outstanding) if incoming and incoming.origin else 0
-    return [StockReceived(quantity=command.quantity, delivery=command.delivery, at=command.at, transferred=transferred)]
+# --- commands ---
 
 
-def _record(command: Record, stock: Stock) -> Sequence[StockEvent]:
-    event, free = command.event, max(0, stock.available())
-    if isinstance(event, StockTransferred) and event.quantity > free and not command.has_left:
-        raise CommandRefused(
-            f"cannot transfer {event.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not needed "
-            "for orders",
-            field="quantity",
+class StockCommand(Struct, frozen=True, kw_only=True):
+    """A request to change the stock of one SKU at one warehouse."""
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
+        raise NotImplementedError
+
+
+def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:
+    """Apply the command's rule."""
+    return command.decide(stock)
+
+
+class Receive(StockCommand, frozen=True, kw_only=True):
+    """Add an inbound delivery to the stock on hand."""
+
+    quantity: int
+    delivery: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.quantity <= 0:
+            raise CommandRefused("must be at least 1", field="quantity")
+        incoming = stock.incoming.get(self.delivery)
+        transferred = min(self.quantity, incoming.outstanding) if incoming and incoming.origin else 0
+        return [StockReceived(quantity=self.quantity, delivery=self.delivery, at=self.at, transferred=transferred)]
+
+
+class Allocate(StockCommand, frozen=True, kw_only=True):
+    """Allocate units to a parcel. Any backorder of the order must be updated with a separate command.
+
+    The caller checks that no older order needs the units. With `additional`, the parcel may already have an allocation.
+    """
+
+    fulfillment_id: str
+    order_id: str
+    quantity: int
+    additional: bool = False
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.fulfillment_id in stock.allocations and not self.additional:
+            return []
+        if self.quantity <= 0:
+            raise CommandRefused("must be at least 1", field="quantity")
+        if self.quantity > stock.unallocated():
+            raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
+        return [StockAllocated(fulfillment_id=self.fulfillment_id, order_id=self.order_id, quantity=self.quantity)]
+
+
+class Backorder(StockCommand, frozen=True, kw_only=True):
+    """Set an order's backordered quantity. A quantity of 0 only keeps its queue position."""
+
+    order_id: str
+    quantity: int
+    claim: Claim = _PLAIN_CLAIM
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if stock.backorders.get(self.order_id) == self.quantity and stock.claim_of(self.order_id) == self.claim:
+            return []
+        return [StockBackordered(order_id=self.order_id, quantity=self.quantity, **asdict(self.claim))]
+
+
+class Leave(StockCommand, frozen=True, kw_only=True):
+    """Remove an order from the backorder queue."""
+
+    order_id: str
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        return [BackorderWithdrawn(order_id=self.order_id)] if self.order_id in stock.backorders else []
+
+
+class Release(StockCommand, frozen=True, kw_only=True):
+    """Release `quantity` units of a parcel's allocation, or all of it if None."""
+
+    fulfillment_id: str
+    quantity: int | None = None
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        allocated = stock.allocations.get(self.fulfillment_id, 0)
+        released = allocated if self.quantity is None else min(allocated, self.quantity)
+        return [AllocationReleased(fulfillment_id=self.fulfillment_id, quantity=released)] if released else []
+
+
+class ConfirmShipped(StockCommand, frozen=True, kw_only=True):
+    """Deduct a parcel's allocated units from the stock on hand."""
+
+    fulfillment_id: str
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        allocated = stock.allocations.get(self.fulfillment_id, 0)
+        if allocated > stock.on_hand:
+            raise CommandRefused(
+                f"not enough stock to ship the parcel: only {stock.on_hand} on hand, {allocated} to ship",
+                field="quantity",
+            )
+        return [StockShipped(fulfillment_id=self.fulfillment_id, quantity=allocated)] if allocated else []
+
+
+class Adjust(StockCommand, frozen=True, kw_only=True):
+    """Correct the stock on hand by `quantity`. It cannot fall below the allocated quantity."""
+
+    quantity: int
+    reason: str
+    by: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        if self.quantity == 0:
+            return []
+        if stock.on_hand + self.quantity < stock.allocated:
+            raise CommandRefused(
+                f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated to orders",
+                field="quantity",
+            )
+        return [StockAdjusted(**asdict(self))]
+
+
+class Expect(StockCommand, frozen=True, kw_only=True):
+    """Announce or change a delivery of `quantity` units in total, of which `received` have already arrived.
+
+    A change without `expected_on` keeps the date.
+    """
+
+    delivery: str
+    quantity: int
+    received: int
+    expected_on: date | None
+    by: str
+    at: datetime
+    origin: str = ""
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        before = stock.incoming.get(self.delivery)
+        if before and self.origin:
+            raise CommandRefused(f"{self.delivery} is already expected; give the transfer a new ID", field="delivery")
+        if before and before.origin and self.quantity != before.quantity:
+            raise CommandRefused(
+                f"delivery {self.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
+                "date can change; receive what arrives and cancel the rest",
+                field="quantity",
+            )
+        outstanding = max(0, self.quantity - self.received)
+        after = Incoming(
+            quantity=self.quantity, outstanding=outstanding, expected_on=self.expected_on, origin=self.origin
         )
-    return [event]
+        if before:
+            after = replace(after, expected_on=self.expected_on or before.expected_on, origin=before.origin)
+        has_fully_arrived = before is None and outstanding == 0
+        if after == before or has_fully_arrived:
+            return []
+        if not (after.expected_on or after.origin):
+            raise CommandRefused(f"delivery {self.delivery} is new, so it needs a date", field="date")
+        return [StockExpected(delivery=self.delivery, by=self.by, at=self.at, **asdict(after))]
 
 
-def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
-    if command.fulfillment_id in stock.allocations and not command.additional:
-        return []
-    if command.quantity <= 0:
-        raise CommandRefused("must be at least 1", field="quantity")
-    if command.quantity > stock.unallocated():
-        raise CommandRefused("not enough in stock to allocate this quantity to the order", field="quantity")
-    return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
+class TransferOut(StockCommand, frozen=True, kw_only=True):
+    """Send units that no order needs to another warehouse. A negative `quantity` takes units of a transfer back."""
+
+    quantity: int
+    delivery: str
+    destination: str
+    by: str
+    at: datetime
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        free = max(0, stock.available())
+        if self.quantity > free:
+            raise CommandRefused(
+                f"cannot transfer {self.quantity} unit(s): {stock.on_hand} are on hand, and {free} of them are not "
+                "needed for orders",
+                field="quantity",
+            )
+        return [StockTransferred(**asdict(self))]
 
 
-def _expect(command: Expect, stock: Stock) -> Sequence[StockEvent]:
-    before, outstanding = stock.incoming.get(command.delivery), max(0, command.quantity - command.received)
-    if before and command.origin:
-        raise CommandRefused(f"{command.delivery} is already expected; give the transfer a new ID", field="delivery")
-    if before and before.origin and command.quantity != before.quantity:
-        raise CommandRefused(
-            f"delivery {command.delivery} is a transfer of {before.quantity} unit(s) from {before.origin}, so only its "
-            "date can change; receive what arrives and cancel the rest",
-            field="quantity",
-        )
-    after = Incoming(
-        quantity=command.quantity,
-        outstanding=outstanding,
-        expected_on=command.expected_on or (before.expected_on if before else None),
-        origin=before.origin if before else command.origin,
-    )
-    if after == before or not (before or outstanding):
-        return []
-    if not (after.expected_on or after.origin):
-        raise CommandRefused(f"delivery {command.delivery} is new, so it needs a date", field="date")
-    return [StockExpected(delivery=command.delivery, by=command.by, at=command.at, **asdict(after))]
+class Record(StockCommand, frozen=True, kw_only=True):
+    """Record an event whose rule needs the history or other warehouses. The caller has applied that rule."""
+
+    event: BookingEvent
+
+    def decide(self, stock: Stock) -> Sequence[StockEvent]:
+        return [self.event]
+
+
+# --- the ledger ---
 
 
 class Effect(NamedTuple):
@@ -532,25 +540,25 @@ class Ledger:
 
     def propose(self, event: StockEvent) -> None:
         """Apply an uncommitted event so that it can be undone."""
-        entry, claim = None, _PLAIN_CLAIM
-        position: Fraction | int = 0
+        totals = (self._on_hand, self._allocated, self._backordered, self._incoming, self._counted_at)
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
-                entry, position = self._backorders.get(order_id), self._positions.get(order_id, 0)
-                claim = self._claim_of(order_id)
+                position = self._positions.get(order_id, 0)
+                record = _UndoRecord(event, *totals, self._backorders.get(order_id), position, self._claim_of(order_id))
             case StockAllocated() | AllocationReleased() | StockShipped():
-                entry = self._allocations.get(event.fulfillment_id)
+                record = _UndoRecord(event, *totals, self._allocations.get(event.fulfillment_id))
             case _:
-                pass  # only the totals and the incoming deliveries change
-        totals = self._on_hand, self._allocated, self._backordered
-        self._proposed.append(_UndoRecord(event, *totals, self._incoming, self._counted_at, entry, position, claim))
+                record = _UndoRecord(event, *totals)
+        self._proposed.append(record)
         self.apply(event)
 
     def take_back(self) -> None:
         """Undo the most recently proposed event."""
         change = self._proposed.pop()
         self.version -= 1
-        self._on_hand, self._allocated, self._backordered = change.on_hand, change.allocated, change.backordered
+        self._on_hand = change.on_hand
+        self._allocated = change.allocated
+        self._backordered = change.backordered
         self._incoming = change.incoming
         self._counted_at = change.counted_at
         match change.event:
@@ -579,7 +587,8 @@ class Ledger:
 
     def effect(self, count: int) -> Effect:
         """Return the effect of the latest `count` proposed events. Units that a backorder gives up count as freed."""
-        changes, stock = self._latest(count), self.stock()
+        changes = self._latest(count)
+        stock = self.stock()
         before = changes[0] if changes else stock
         unallocated = before.on_hand - before.allocated
         moved = any(
@@ -615,8 +624,10 @@ class Ledger:
                 assert_never(event)
 
     def _set_incoming(self, delivery: str, incoming: Incoming | None) -> None:
-        others = {name: item for name, item in self._incoming.items() if name != delivery}
-        self._incoming = others | {delivery: incoming} if incoming and incoming.outstanding > 0 else others
+        deliveries = {name: item for name, item in self._incoming.items() if name != delivery}
+        if incoming and incoming.outstanding > 0:
+            deliveries[delivery] = incoming
+        self._incoming = deliveries
 
     def _reduce_allocation(self, fulfillment_id: str, quantity: int) -> None:
         self._allocated -= quantity
@@ -649,20 +660,24 @@ class Ledger:
         self._positions.pop(order_id, None)
 
     def _join(self, order_id: str, since: datetime | None) -> None:
-        """Give the order that was just appended its position. An order that has lost its units can come before others."""
-        position: Fraction | int = self._next_position
-        ahead: Fraction | int = -1
+        """Give the order that was just appended its position. An order that has lost its units can come before others.
+
+        Its position is then a fraction between those of its neighbors, so that no other position changes.
+        """
+        position_behind: Fraction | int | None = None
+        position_ahead: Fraction | int = -1
         for other in islice(reversed(self._backorders), 1, None):
             other_since = self._claim_of(other).since
-            if not (since and other_since and since < other_since):
-                ahead = self._positions[other]
+            is_other_newer = since and other_since and since < other_since
+            if not is_other_newer:
+                position_ahead = self._positions[other]
                 break
-            position = self._positions[other]
-        if position == self._next_position:
-            self._positions[order_id] = position
+            position_behind = self._positions[other]
+        if position_behind is None:
+            self._positions[order_id] = self._next_position
             self._next_position += 1
         else:
-            self._positions[order_id] = Fraction(ahead + position, 2)
+            self._positions[order_id] = Fraction(position_ahead + position_behind, 2)
             self._sort()
 
     def _restore_backorder(self, order_id: str, change: _UndoRecord) -> None:
@@ -678,6 +693,5 @@ class Ledger:
 
     def _sort(self) -> None:
         """Sort the whole queue, which is rarely needed."""
-        self._backorders = {
-            name: self._backorders[name] for name in sorted(self._backorders, key=self._positions.__getitem__)
-        }
+        in_sequence = sorted(self._backorders, key=self._positions.__getitem__)
+        self._backorders = {order_id: self._backorders[order_id] for order_id in in_sequence}

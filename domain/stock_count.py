@@ -47,9 +47,9 @@ class Comparison(Struct, frozen=True, kw_only=True):
     def doubt(self) -> str:
         """Return why a person must confirm the count, or an empty string."""
         counted = self.recorded + self.difference
-        limit = (
-            max(self.recorded + LARGE_GAIN, self.recorded * LARGE_GAIN_FACTOR) if self.recorded else LARGE_FIRST_STOCK
-        )
+        limit = LARGE_FIRST_STOCK
+        if self.recorded:
+            limit = max(self.recorded + LARGE_GAIN, self.recorded * LARGE_GAIN_FACTOR)
         if counted >= limit or is_large_loss(-self.difference, self.recorded):
             return f"the change from {self.recorded} to {counted} is unusually large"
         if self.difference * self.since["adjusted"] > 0:
@@ -71,12 +71,15 @@ def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[Sto
     for event, recorded_at in _without_transfer_corrections(recent):
         if isinstance(event, StockCounted) and event.counted_at > at:
             raise CommandRefused(f"a later count, of {format_time(event.counted_at)}, is already recorded", field="at")
-        if (recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)) > at:
-            since.update(movements(event))
-            if isinstance(event, StockReceived | StockTransferred) and movements(event)["transferred"] > 0:
-                arrived = event.delivery
-            if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
-                since["adjusted"] -= event.difference
+        # A shipment has no time of its own. The other events without one move no stock.
+        happened_at = recorded_at if isinstance(event, StockShipped) else getattr(event, "at", at)
+        if happened_at <= at:
+            continue
+        since.update(movements(event))
+        if isinstance(event, StockReceived | StockTransferred) and movements(event)["transferred"] > 0:
+            arrived = event.delivery
+        if isinstance(event, StockCounted):  # an earlier count was entered late, so its difference precedes `at`
+            since["adjusted"] -= event.difference
     if counted + since.total() < 0:
         raise CommandRefused(
             f"{counted} unit(s) were counted, but {-since.total()} have left the stock since; count again",

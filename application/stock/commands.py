@@ -181,7 +181,7 @@ def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: Stoc
     changes = []
     for warehouse, event in transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now):
         history.apply(receipt.stream(warehouse), event)
-        changes.append((receipt.stream(warehouse), stocks.Record(event=event, has_left=True)))
+        changes.append((receipt.stream(warehouse), stocks.Record(event=event)))
         is_explained = surplus > 0 and warehouse == origin
         if isinstance(event, stocks.StockCountRequested) and not is_explained:
             notices.append(count_notice(receipt.sku, warehouse))

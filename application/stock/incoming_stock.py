@@ -263,11 +263,10 @@ def _expect(
     )
 
 
-def _transfer(quantity: int, delivery: str, destination: str, context: StockContext) -> stocks.Record:
-    event = stocks.StockTransferred(
+def _transfer(quantity: int, delivery: str, destination: str, context: StockContext) -> stocks.TransferOut:
+    return stocks.TransferOut(
         quantity=quantity, delivery=delivery, destination=destination, by=context.actor, at=context.now
     )
-    return stocks.Record(event=event)
 
 
 def _check_delivery(command: ExpectStock | TransferStock | CancelIncomingStock) -> None:

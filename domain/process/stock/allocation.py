@@ -26,7 +26,6 @@ from orderwright.domain.process.core.context import (
     on_stocks,
     release,
     request_check,
-    require_placed,
 )
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
@@ -50,50 +49,57 @@ def backordered_stock(view: OrderView) -> set[str]:
 
 
 def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Allocate the order's stock, or pause its backorders if a hold or a custom step stops it."""
     if view.order.holds or blocks(view, "allocate"):
         return _pause_backorders(view, context)
     # The allocation delivers the digital lines, and a wait or a hold may have outlasted the authorization.
-    if split_physical_and_digital(view.order)[1] and (deferred := defer_until_payable(view, context)):
-        return deferred
-    return allocate(view, key, context)
+    _, digital = split_physical_and_digital(view.order)
+    deferral = defer_until_payable(view, context) if digital else None
+    return deferral or allocate(view, key, context)
 
 
 def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Plan the parcels and backorders of an order that is not on hold."""
-    placed, order = require_placed(view), view.order
-    if (due := release_date(view)) and context.now < due:
+    order = view.order
+    due = release_date(view)
+    if due and context.now < due:
         return StepResult(again_after=due - context.now)
+
     demand, digital = split_physical_and_digital(order)
-    pickup, warehouses = _pickup_sender(placed, context), candidate_warehouses(view, demand, context)
+    pickup = _pickup_sender(view.placed, context)
+    warehouses = candidate_warehouses(view, demand, context)
     if pickup == "customer" and context.warehouses and not warehouses:
-        return _hold_for_unknown_store(view, placed.pickup_at or context.warehouses[0].id, context)
-    with_parcel = set(_changeable_parcels(view, context).values()) if order.awaits_added_units else ()
-    warehouses = sorted(warehouses, key=lambda warehouse: warehouse.id not in with_parcel)
+        return _hold_for_unknown_store(view, view.placed.pickup_at or context.warehouses[0].id, context)
+    if order.awaits_added_units:  # prefer the warehouses at which the units can join a parcel
+        with_parcel = set(_changeable_parcels(view, context).values())
+        warehouses = sorted(warehouses, key=lambda warehouse: warehouse.id not in with_parcel)
     plan = _route(view, demand, warehouses, context)
     if plan is None:
         return _hold_for_lack_of_warehouse(view, context)
+
     claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
-    if not (plan.parcels or plan.missing or digital) and order.plans and plan.backorders == order.backorders:
+    has_progress = plan.parcels or plan.missing or digital
+    if order.plans and not has_progress and plan.backorders == order.backorders:
         result = _wait_for_stock(view, _update_queues(view, claims, context), context)
         return replace(result, wakes=_orders_behind_bundles(view, claims, context))
-    restored, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
-    parts = (*new_parcels, ("", digital)) if digital else new_parcels
-    number = max(view.fulfillments, default=0)
+
+    joined, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
+    if digital:
+        new_parcels = (*new_parcels, ("", digital))
+    first_number = max(view.fulfillments, default=0) + 1
     assignments = tuple(
-        orders.Assignment(
-            fulfillment_id=fulfillment_id(key.order_id, number + offset), warehouse=warehouse, units=units
-        )
-        for offset, (warehouse, units) in enumerate(parts, start=1)
+        orders.Assignment(fulfillment_id=fulfillment_id(key.order_id, number), warehouse=warehouse, units=units)
+        for number, (warehouse, units) in enumerate(new_parcels, first_number)
     )
     command = orders.PlanFulfillment(
         assignments=assignments, backorders=plan.backorders, missing=plan.missing, at=context.now
     )
-    changes = restored + on_order(after(view, restored), command)
+    changes = joined + on_order(after(view, joined), command)
     for assignment in assignments:
         changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
     changes += _update_queues(view, claims, context)
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
-    again_after = context.policy.backorder_recheck if restored else None
+    again_after = context.policy.backorder_recheck if joined else None
     return StepResult(changes=changes, again_after=again_after, wakes=_orders_behind_bundles(view, claims, context))
 
 
@@ -109,32 +115,39 @@ def _orders_behind_bundles(
 def _complete_waiting_parcels(
     view: OrderView, parts: Sequence[tuple[str, tuple[Units, ...]]], context: Context
 ) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
-    """Put missing units back into their parcels, and let units that an edit added join one. Return the other parts."""
+    """Put missing units back into their parcels, and let units that an edit added join one.
+
+    `parts` are the planned units by warehouse. Return the changes, and the parts that still need a new parcel.
+    """
     order = view.order
     if not (order.delays_parcels or order.edits):
         return (), parts
     changes: Changes = ()
-    remaining, new_lines = dict(parts), {line.number for line in require_placed(view).lines if line.edit}
+    remaining = dict(parts)
+    added_lines = {line.number for line in view.placed.lines if line.edit}
     for number, warehouse in _changeable_parcels(view, context).items():
-        parcel, part = view.fulfillments[number], remaining.get(warehouse, ())
+        parcel = view.fulfillments[number]
+        part = remaining.get(warehouse, ())
         restored = common_units(part, parcel.missing) if order.delays_parcels else ()
-        new = tuple([item for item in subtract_units(part, restored) if item.line in new_lines])
-        if not (units := add_units(restored, new)):
+        new = tuple([item for item in subtract_units(part, restored) if item.line in added_lines])
+        units = add_units(restored, new)
+        if not units:
             continue
         remaining[warehouse] = subtract_units(part, units)
-        added = orders.Assignment(
-            fulfillment_id=fulfillment_id(view.order_id, number), warehouse=warehouse, units=units
-        )
+        parcel_id = fulfillment_id(view.order_id, number)
+        added = orders.Assignment(fulfillment_id=parcel_id, warehouse=warehouse, units=units)
         extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
         changes += on_order(after(view, changes), extend)
         if restored:
             event = fulfillments.UnitsRestored(units=restored, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=event))
-            not_in_box = subtract_units(restored, subtract_units(parcel.packed, parcel.units))
-            changes += request_check(view, number, "addition", not_in_box if parcel.packed else (), context)
+        if restored and parcel.packed:
+            still_in_box = subtract_units(parcel.packed, parcel.units)
+            changes += request_check(view, number, "addition", subtract_units(restored, still_in_box), context)
         if new:
             changes += add_to_parcel(view, number, new, context)
-        changes += () if parcel.is_untracked() else allocate_stock(view, added, context, additional=True)
+        if not parcel.is_untracked():
+            changes += allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
 
 
@@ -148,20 +161,21 @@ def add_to_parcel(view: OrderView, number: int, units: tuple[Units, ...], contex
 
 def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
     """Return the warehouse of each parcel that is waiting and has no call in progress, by number."""
-    return {
-        number: parcel.created.warehouse
-        for number, parcel in view.fulfillments.items()
-        if parcel.created
-        and not (parcel.stood_down or parcel.open or parcel.past_pivot())
-        and parcel.is_untracked() == context.policy.setup_of(parcel.created.warehouse).untracked
-    }
+    warehouses = {}
+    for number, parcel in view.fulfillments.items():
+        if parcel.created is None or parcel.stood_down or parcel.open or parcel.past_pivot():
+            continue
+        if parcel.is_untracked() == context.policy.setup_of(parcel.created.warehouse).untracked:  # same setting as then
+            warehouses[number] = parcel.created.warehouse
+    return warehouses
 
 
 def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
     """Replace the label and the weight of a parcel whose contents change. A label bought elsewhere is not tracked."""
     parcel = view.fulfillments[number]
     is_measured = parcel.details and (parcel.details.weight_g or parcel.details.size_cm)
-    if not (is_measured or (parcel.tracking and parcel.followed and not parcel.outdated)):
+    has_current_label = parcel.tracking and parcel.followed and not parcel.outdated
+    if not (is_measured or has_current_label):
         return ()
     return on_fulfillment(view, number, fulfillments.Record(event=fulfillments.LabelOutdated(at=context.now)))
 
@@ -170,15 +184,16 @@ def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments
     """Return who prepares a pickup. The default warehouse service gets those that have an address and name no store."""
     if placed.service is not orders.Service.PICK_UP:
         return None
-    policy = context.policy
-    has_service = policy.sender == "service" and any(not policy.setup_of(w.id).own_service for w in context.warehouses)
+    setups = [context.policy.setup_of(warehouse.id) for warehouse in context.warehouses]
+    has_service = context.policy.sender == "service" and any(not setup.own_service for setup in setups)
     by_service = has_service and not placed.pickup_at and placed.country != NO_ADDRESS.country
     return "service_pickup" if by_service else "customer"
 
 
 def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
     """Return the warehouses that may ship the order, most preferred first. A store is staffed by the shop."""
-    placed, policy = require_placed(view), context.policy
+    placed = view.placed
+    policy = context.policy
     pickup = _pickup_sender(placed, context)
     if pickup == "customer":
         stores = [warehouse for warehouse in context.warehouses if not policy.setup_of(warehouse.id).is_external()]
@@ -192,24 +207,25 @@ def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Cont
 def next_warehouse(view: OrderView, failed: str, context: Context) -> str:
     """Return the warehouse at which the units wait that the warehouse `failed` cannot ship, or "" if there is none."""
     for warehouse in _tracked(candidate_warehouses(view, (), context), context):
-        if warehouse != failed and not _has_refused(view, warehouse):
+        if warehouse != failed and not _is_excluded(view, warehouse):
             return warehouse
     return ""
 
 
-def _has_refused(view: OrderView, warehouse: str) -> bool:
-    return (warehouse, "") in view.order.excluded
+def _is_excluded(view: OrderView, warehouse: str, sku: str = "") -> bool:
+    """Return whether the warehouse has refused a parcel of the order, or has reported that it lacks the SKU."""
+    return (warehouse, "") in view.order.excluded or (warehouse, sku) in view.order.excluded
 
 
 def available_units(
     view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
 ) -> dict[tuple[str, str], int]:
     """Return the units that older orders leave for this one, by (warehouse, sku). Only `demand` is sure to be counted."""
-    available, tracked = {}, _tracked(context.warehouses, context)
+    tracked = _tracked(context.warehouses, context)
+    available = {}
     for sku, quantity in by_sku(demand).items():
-        left = context.stock.available_to(
-            view.order_id, sku, tracked, needed=quantity, since=_place(view, sku, context)
-        )
+        place = _place(view, sku, context)
+        left = context.stock.available_to(view.order_id, sku, tracked, needed=quantity, since=place)
         for warehouse in warehouses:
             if warehouse.id in tracked:
                 available[warehouse.id, sku] = left[warehouse.id]
@@ -231,13 +247,17 @@ def _place(view: OrderView, sku: str, context: Context) -> datetime | None:
     order = view.order
     if order.first_planned_at is None:
         return None
-    for stream in (stock_stream(item.warehouse, sku) for item in order.backorders if item.units.sku == sku):
-        if stream in context.stock and (since := context.stock[stream].claim_of(view.order_id).since):
+    streams = [stock_stream(item.warehouse, sku) for item in order.backorders if item.units.sku == sku]
+    for stream in streams:
+        since = context.stock[stream].claim_of(view.order_id).since if stream in context.stock else None
+        if since:
             return since
-    edit = min((line.edit for line in require_placed(view).lines if line.sku == sku), default=None)
-    if edit == 0:
+    edit = min((line.edit for line in view.placed.lines if line.sku == sku), default=None)
+    if edit == 0:  # the SKU was submitted with the order
         return order.first_planned_at
-    added_at = order.edits[edit - 1].applied_at if edit and edit <= len(order.edits) else None  # a preview has none
+    if edit is None or edit > len(order.edits):  # the edit is only a preview
+        return None
+    added_at = order.edits[edit - 1].applied_at
     return max(order.first_planned_at, added_at) if added_at else None
 
 
@@ -245,16 +265,16 @@ def _route(
     view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
 ) -> warehouse_selection.Plan | None:
     """Plan the units. Return None if only an excluded warehouse has some, or if none could ever receive them."""
-    available, excluded = available_units(view, demand, warehouses, context), view.order.excluded
-    placed = require_placed(view)
-    if excluded:
+    placed = view.placed
+    available = available_units(view, demand, warehouses, context)
+    if view.order.excluded:
         with_excluded = shippable_units(demand, available, warehouses, placed.bundles)
-        available = {key: units for key, units in available.items() if {key, (key[0], "")}.isdisjoint(excluded)}
+        available = {key: units for key, units in available.items() if not _is_excluded(view, *key)}
         if shippable_units(demand, available, warehouses, placed.bundles) < with_excluded:
             return None
-    tracked = next(iter(_tracked(warehouses, context)), "")
-    plan = warehouse_selection.plan(demand, available, warehouses, placed.policy, tracked, placed.bundles)
-    return None if plan.backorders and not tracked else plan
+    home = next(iter(_tracked(warehouses, context)), "")
+    plan = warehouse_selection.plan(demand, available, warehouses, placed.policy, home, placed.bundles)
+    return None if plan.backorders and not home else plan
 
 
 def _setup(warehouse: str, pickup: fulfillments.Sender | None, context: Context) -> WarehouseSetup:
@@ -281,23 +301,24 @@ def _hold_for_lack_of_warehouse(view: OrderView, context: Context) -> StepResult
 
 def _pause_backorders(view: OrderView, context: Context) -> StepResult:
     """Keep a held order's queue positions, but let later orders use the stock."""
-    paused = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
+    paused = tuple(replace(item, units=replace(item.units, quantity=0)) for item in view.order.backorders)
     command = orders.PlanFulfillment(assignments=(), backorders=paused, missing=(), at=context.now)
-    return StepResult(changes=on_order(view, command) + update_backorders(view, paused, context))
+    return StepResult(changes=on_order(view, command) + update_backorders(view, paused, {}, context))
 
 
 def split_physical_and_digital(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Split the units to plan into physical and digital units."""
     units = order.to_plan()
-    digital = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
-    if not digital:
+    digital_lines = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
+    if not digital_lines:
         return units, ()
-    return tuple([item for item in units if item.line not in digital]), tuple(
-        [item for item in units if item.line in digital]
-    )
+    physical = tuple([item for item in units if item.line not in digital_lines])
+    digital = tuple([item for item in units if item.line in digital_lines])
+    return physical, digital
 
 
 def _wait_for_stock(view: OrderView, changes: Changes, context: Context) -> StepResult:
+    """Look at the stock again later, or cancel the order's unshipped goods once it has waited too long."""
     since = view.order.short_since
     if since is None or context.now < since + context.policy.backorder_wait:
         return StepResult(changes=changes, again_after=context.policy.backorder_recheck)
@@ -320,62 +341,69 @@ def create_parcel(view: OrderView, assignment: orders.Assignment, setup: Warehou
     return changes + allocate_stock(view, assignment, context)
 
 
-def allocate_stock(view: OrderView, assignment: orders.Assignment, context: Context, **options: bool) -> Changes:
-    """Allocate stock to the assignment's parcel. For `options`, see `stocks.Allocate`."""
+def allocate_stock(
+    view: OrderView, assignment: orders.Assignment, context: Context, *, additional: bool = False
+) -> Changes:
+    """Allocate stock to the assignment's parcel. With `additional`, the parcel may already have some."""
     allocations = []
     for sku, quantity in sorted(by_sku(assignment.units).items()):
         allocate = stocks.Allocate(
-            fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity, **options
+            fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity, additional=additional
         )
         allocations.append((stock_stream(assignment.warehouse, sku), allocate))
     return on_stocks(context, allocations)
 
 
 def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
-    """Remove from parcels, stock and backorders the units that the order has just cancelled, edited out or moved."""
-    event = decided[0][1][0] if decided else None
+    """Remove from parcels, stock and backorders the units that the order has just cancelled, edited out or moved.
+
+    `decided` starts with the order's event that says so. `view` is the order before that event.
+    """
+    if not decided:
+        return ()
+    _, [event, *_] = decided[0]
     if not isinstance(event, orders.LinesCancelled | orders.AssignmentExtended | orders.OrderEdited):
         return ()
     is_cancellation = not isinstance(event, orders.AssignmentExtended)
-    kept = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
+    kept_by_parcel = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     changes: Changes = ()
     for number, parcel in sorted(view.fulfillments.items()):
         parcel_id = fulfillment_id(view.order_id, number)
-        if parcel_id not in kept or parcel.stood_down or parcel.created is None:
+        if parcel_id not in kept_by_parcel or parcel.stood_down or parcel.created is None:
             continue
-        removed = subtract_units(parcel.units, kept[parcel_id])
+        kept = kept_by_parcel[parcel_id]
+        removed = subtract_units(parcel.units, kept)
         command: fulfillments.FulfillmentCommand
-        if not kept[parcel_id]:
+        if not kept:
             command = fulfillments.StandDown(reason="cancelled" if is_cancellation else "duplicate", at=context.now)
+        elif is_cancellation:
+            command = fulfillments.TakeOut(units=removed, at=context.now)
         else:
-            command = (fulfillments.TakeOut if is_cancellation else fulfillments.SplitOff)(
-                units=removed, at=context.now
-            )
-        changes += on_fulfillment(view, number, command) + release(
-            parcel.created.warehouse, parcel_id, removed, context
-        )
-        if kept[parcel_id]:
+            command = fulfillments.SplitOff(units=removed, at=context.now)
+        changes += on_fulfillment(view, number, command)
+        changes += release(parcel.created.warehouse, parcel_id, removed, context)
+        if kept:
             changes += _outdate_label(view, number, context)
         # A fully cancelled parcel needs no check: a carrier scan of its label reveals whether it left. If it is
         # recorded as packed, `needs_repacking` lists it.
-        if parcel.may_be_packed() and (kept[parcel_id] or not isinstance(event, orders.LinesCancelled)):
+        is_fully_cancelled = not kept and isinstance(event, orders.LinesCancelled)
+        if parcel.may_be_packed() and not is_fully_cancelled:
             changes += request_check(view, number, "removal", removed, context)
     needed = by_sku(orders.evolve(view.order, event).to_plan()) if event.backorders else {}
-    return changes + update_backorders(view, event.backorders, context, needed=needed)
+    return changes + update_backorders(view, event.backorders, needed, context)
 
 
 def update_backorders(
-    view: OrderView,
-    backorders: Sequence[orders.Backorder],
-    context: Context,
-    *,
-    needed: Mapping[str, int] | None = None,
+    view: OrderView, backorders: Sequence[orders.Backorder], needed: Mapping[str, int], context: Context
 ) -> Changes:
     """Update the queues to match the order's new `backorders`. It keeps the reserved units that are still `needed`."""
-    claims, last_place = {}, _last_place(backorders, context)
+    last_place = _last_place(backorders, context)
+    claims = {}
     for stream, missing in _by_stream(backorders).items():
-        sku, stock = warehouse_and_sku(stream)[1], context.stock[stream]
-        quantity = max(missing, min(stock.backorders.get(view.order_id, 0), (needed or {}).get(sku, 0)))
+        _, sku = warehouse_and_sku(stream)
+        stock = context.stock[stream]
+        still_needed = min(stock.backorders.get(view.order_id, 0), needed.get(sku, 0))
+        quantity = max(missing, still_needed)
         since = _place(view, sku, context) or last_place
         claim = replace(stock.claim_of(view.order_id), since=since, reserved=quantity - missing)
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
@@ -395,7 +423,8 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
     has_new_demand = order.unplanned() and order.to_plan() != before.order.to_plan()
     if is_stopped == _is_stopped(before) and not has_new_demand:
         return ()
-    needed, bundles = by_sku(order.to_plan()), _waiting_bundles(require_placed(view), order.backorders)
+    needed = by_sku(order.to_plan())
+    bundles = _waiting_bundles(view.placed, order.backorders)
     claims = []
     for stream, missing in _by_stream(order.backorders).items():
         warehouse, sku = warehouse_and_sku(stream)
@@ -410,7 +439,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
         )
         if order.excluded and not claim.only_at:  # reserve last at the warehouses that have refused the order
             tracked = _tracked(context.warehouses, context)
-            claim = replace(claim, only_at=tuple(sorted(tracked, key=lambda name: _has_refused(view, name))))
+            claim = replace(claim, only_at=tuple(sorted(tracked, key=lambda name: _is_excluded(view, name))))
         claims.append((stream, stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)))
     return on_stocks(context, claims)
 
@@ -423,7 +452,8 @@ def _claims(
     view: OrderView, backorders: Sequence[orders.Backorder], warehouses: Sequence[Warehouse], context: Context
 ) -> dict[str, stocks.Backorder]:
     """Return what a new plan reserves, by stream. A `ship-complete` order also reserves its units that are in stock."""
-    placed, usable = require_placed(view), sorted(_tracked(warehouses, context))
+    placed = view.placed
+    usable = sorted(_tracked(warehouses, context))
     only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
     bundles = _waiting_bundles(placed, backorders)
     last_place = _last_place(backorders, context)
@@ -446,7 +476,8 @@ def _claims(
 
 def _waiting_bundles(placed: orders.OrderPlaced, backorders: Sequence[orders.Backorder]) -> dict[str, Recipe]:
     """Return the parts of a bundle that is not allocated yet, by each of its SKUs."""
-    lines, bundles = {item.units.line for item in backorders}, {}
+    lines = {item.units.line for item in backorders}
+    bundles: dict[str, Recipe] = {}
     for bundle in placed.bundles:
         if not lines.isdisjoint(bundle.numbers()):
             recipe = by_sku(bundle.units(1))
@@ -471,7 +502,6 @@ def _by_stream(backorders: Sequence[orders.Backorder]) -> Counter[str]:
 
 def _update_queues(view: OrderView, claims: Mapping[str, stocks.Backorder], context: Context) -> Changes:
     """Apply the claims, and leave the queues in which the order has none any more."""
+    leave = stocks.Leave(order_id=view.order_id)
     streams = sorted(backordered_stock(view) | claims.keys())
-    return on_stocks(
-        context, [(stream, claims.get(stream) or stocks.Leave(order_id=view.order_id)) for stream in streams]
-    )
+    return on_stocks(context, [(stream, claims.get(stream, leave)) for stream in streams])

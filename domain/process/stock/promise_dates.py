@@ -89,8 +89,10 @@ def awaited_skus(order: Order) -> set[str]:
 
 def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datetime) -> Promise:
     """Return the order's dates. Units that are on hand, and about to be allocated, have none."""
-    order, placed = view.order, view.order.placed
-    if not (placed and order.short_since and (skus := awaited_skus(order))):
+    order = view.order
+    placed = order.placed
+    skus = awaited_skus(order)
+    if not (placed and order.short_since and skus):
         return Promise()
     if any(sku in skus or not sku for _, sku in order.excluded):
         return Promise()  # a delivery to a warehouse that refused the order would put it on hold
@@ -109,7 +111,8 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 
     only_home = rules.has_warehouse_rule or placed.service is Service.PICK_UP
     days = _days_by_line(order, placed, demands, only_home=only_home)
-    deadline, last = (order.short_since + rules.backorder_wait).astimezone(rules.zone).date(), max(days.values())
+    deadline = (order.short_since + rules.backorder_wait).astimezone(rules.zone).date()
+    last = max(days.values())
     return Promise(
         lines={line: day for line, day in days.items() if _ON_HAND < day < deadline},
         expected_on=last if _ON_HAND < last < deadline else None,
@@ -124,11 +127,13 @@ def next_available(needed: Mapping[str, int], supplies: Supplies, rules: Promise
         _Demand(current[sku], {warehouse: supply.queued for warehouse, supply in current[sku].items()}, units)
         for sku, units in needed.items()
     ]
-    day = _first_day(demands, _warehouses(demands) if sum(needed.values()) > 1 else [None])
+    is_bundle = sum(needed.values()) > 1
+    day = _first_day(demands, _warehouses(demands) if is_bundle else [None])
     return day if _ON_HAND < day < _NEVER else None
 
 
-_ON_HAND, _NEVER = date.min, date.max
+_ON_HAND = date.min
+_NEVER = date.max
 
 
 class _Demand(NamedTuple):
@@ -152,7 +157,8 @@ class _Demand(NamedTuple):
         Later orders take what they find unreserved. That harms the order only if it ships from another warehouse than
         the one at which it reserved, or if an older order does.
         """
-        if sum(supply.until(day) > 0 for supply in self.supplies.values()) == 1:
+        warehouses_with_stock = sum(supply.until(day) > 0 for supply in self.supplies.values())
+        if warehouses_with_stock == 1:
             return True
         flexible_at = {warehouse for warehouse, queued in self.ahead.items() if queued.flexible}
         if source is None:
@@ -161,7 +167,7 @@ class _Demand(NamedTuple):
             is_settled = source == home and flexible_at <= {home}
         everyone = sum(supply.queued.flexible for supply in self.supplies.values())
         spare = [supply.until(day) - supply.queued.local for supply in self._at(source).values()]
-        return is_settled or (min(spare) >= 0 and sum(spare) >= everyone)
+        return is_settled or (min(spare) >= 0 and sum(spare) >= everyone)  # or there is enough for all orders
 
     def _at(self, source: str | None) -> dict[str, Supply]:
         return {warehouse: supply for warehouse, supply in self.supplies.items() if source in {None, warehouse}}
@@ -174,30 +180,36 @@ def _warehouses(demands: Iterable[_Demand]) -> set[str]:
 def _current(supplies: Supplies, skus: Iterable[str], rules: PromiseRules, now: datetime) -> Supplies:
     """Leave out overdue deliveries, and warehouses whose stock is not tracked."""
     today = now.astimezone(rules.zone).date()
-    return {
-        sku: {
-            warehouse: replace(supply, arrivals=[arrival for arrival in supply.arrivals if arrival.day >= today])
-            for warehouse, supply in supplies.get(sku, {}).items()
-            if rules.warehouses is None or warehouse in rules.warehouses
-        }
-        for sku in skus
-    }
+    current: dict[str, dict[str, Supply]] = {sku: {} for sku in skus}
+    for sku, by_warehouse in current.items():
+        for warehouse, supply in supplies.get(sku, {}).items():
+            if rules.warehouses is None or warehouse in rules.warehouses:
+                arrivals = [arrival for arrival in supply.arrivals if arrival.day >= today]
+                by_warehouse[warehouse] = replace(supply, arrivals=arrivals)
+    return current
 
 
 def _days_by_line(
     order: Order, placed: OrderPlaced, demands: Mapping[str, _Demand], *, only_home: bool
 ) -> dict[int, date]:
     """Return a day for each backordered line or bundle. Lines that have the same SKU wait for their total."""
-    home, is_complete = order.backorders[0].warehouse, placed.policy is ShippingPolicy.COMPLETE
+    home = order.backorders[0].warehouse
+    is_complete = placed.policy is ShippingPolicy.COMPLETE
 
     def day_of(together: Sequence[_Demand], *, has_bundle: bool) -> date:
-        sources = [home] if only_home else _warehouses(together) if has_bundle else [None]
+        sources: Collection[str | None] = [None]
+        if only_home:
+            sources = [home]
+        elif has_bundle:
+            sources = _warehouses(together)
         return _first_day(together, sources, reserves_at=home if is_complete or has_bundle else None)
 
     bundle_of = {line.number: line.bundle for line in placed.lines}
     skus_by_line = defaultdict[int, set[str]](set)
-    for units in (backorder.units for backorder in order.backorders if backorder.units.quantity):
-        skus_by_line[bundle_of[units.line] or units.line].add(units.sku)
+    for backorder in order.backorders:
+        units = backorder.units
+        if units.quantity:
+            skus_by_line[bundle_of[units.line] or units.line].add(units.sku)
     if is_complete:
         has_bundle = any(bundle_of[units.line] for units in order.to_plan())
         return dict.fromkeys(skus_by_line, day_of(list(demands.values()), has_bundle=has_bundle))

@@ -22,8 +22,8 @@ from orderwright.domain.process.core.context import (
     on_order,
     release,
     request_check,
-    require_placed,
     take_sku,
+    warehouse_of,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.stock import Adjust, Stock
@@ -52,9 +52,13 @@ def progress_of(view: OrderView, number: int) -> Progress:
         return Progress.LOCKED
     if parcel.picking and parcel.ready_for_pickup:
         return Progress.READY_FOR_PICKUP
-    if parcel.packed or parcel.picking:
-        return Progress.PACKED if parcel.packed else Progress.PICKING
-    return Progress.WITHDRAWN if parcel.may_be_packed() else Progress.LABELLED if parcel.tracking else Progress.PLANNED
+    if parcel.packed:
+        return Progress.PACKED
+    if parcel.picking:
+        return Progress.PICKING
+    if parcel.may_be_packed():
+        return Progress.WITHDRAWN
+    return Progress.LABELLED if parcel.tracking else Progress.PLANNED
 
 
 def shortage_of(stock: Stock, loss: Adjust) -> int:
@@ -70,9 +74,8 @@ def allocations_to_remove(stock: Stock, loss: Adjust, progress: Mapping[str, Pro
     Raises `CommandRefused` if the loss exceeds the stock that can be removed.
     """
     missing = shortage_of(stock, loss)
-    changeable = [
-        name for name in reversed(list(stock.allocations)) if progress.get(name, Progress.LOCKED) < Progress.LOCKED
-    ]
+    newest_first = reversed(list(stock.allocations))
+    changeable = [name for name in newest_first if progress.get(name, Progress.LOCKED) < Progress.LOCKED]
     removed: dict[str, int] = {}
     for parcel_id in sorted(changeable, key=progress.__getitem__):
         if not missing:
@@ -104,8 +107,9 @@ def question_count(view: OrderView, number: int, sku: str, loss: Adjust, context
     """Ask a person whether the write-off came from a count that missed packed parcels, unless that is asked already."""
     if any(units.sku == sku for units in questioned_units(view, number, "count")):
         return ()
-    contents = view.fulfillments[number].reportable_units()  # a bundle may have taken the SKU's other units with it
-    line = next(units.line for units in (*view.fulfillments[number].units, *contents) if units.sku == sku)
+    parcel = view.fulfillments[number]
+    contents = parcel.units + parcel.reportable_units()  # a bundle may have taken the SKU's other units with it
+    line = next(units.line for units in contents if units.sku == sku)
     return request_check(view, number, "count", [Units(line=line, sku=sku, quantity=-loss.quantity)], context)
 
 
@@ -113,11 +117,10 @@ def units_to_remove(
     view: OrderView, number: int, sku: str, quantity: int
 ) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Return the units that a parcel loses, and the rest of their bundles. Units outside bundles are taken first."""
-    bundles = require_placed(view).bundles
+    bundles = view.placed.bundles
     components = {line for bundle in bundles for line in bundle.numbers()}
-    lost = take_sku(
-        sorted(view.fulfillments[number].units, key=lambda units: units.line not in components), sku, quantity
-    )
+    components_first = sorted(view.fulfillments[number].units, key=lambda units: units.line not in components)
+    lost = take_sku(components_first, sku, quantity)  # it starts at the end
     return lost, rest_of_bundles(bundles, lost)
 
 
@@ -129,10 +132,9 @@ def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adju
     parcel_id = fulfillment_id(view.order_id, number)
     report = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at, intact=intact)
     reduced = orders.ReduceAssignment(fulfillment_id=parcel_id, units=units, at=loss.at)
-    warehouse = parcel.created.warehouse if parcel.created else ""
     return (
         on_fulfillment(view, number, report)
         + request_check(view, number, "shortage" if parcel.may_be_packed() else "delay", units, context)
         + on_order(view, reduced)
-        + release(warehouse, parcel_id, units, context)
+        + release(warehouse_of(parcel), parcel_id, units, context)
     )

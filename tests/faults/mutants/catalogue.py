@@ -119,7 +119,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "domain/process/stock/allocation.py",
             "parcel.created.warehouse, parcel_id, removed, context",
-            "parcel.created.warehouse, parcel_id, removed if kept[parcel_id] else (), context",
+            "parcel.created.warehouse, parcel_id, removed if kept else (), context",
         ),
     ),
     _mutant(
