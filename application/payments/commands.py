@@ -22,7 +22,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
-from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds, unpaid_parcels
+from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_parcels
 from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
@@ -288,17 +288,13 @@ class CollectPayment(OrderCommand):
 
     def effect(self, change: Transition) -> Effect:
         accepted = change.find(orders.AssignmentExtended)
-        if not accepted:
-            view = change.before
-            return _charge_again(view) if self.how is Collection.AGAIN else Effect(settled=_unpaid_amount(view))
-        before = value_handed_over(change.before)
-        after = value_handed_over(change.after)
-        repaid = non_gateway_refunds.repaid_unused(change.before) - non_gateway_refunds.repaid_unused(change.after)
-        amount = Money(amount=after.amount - before.amount + repaid, currency=after.currency)
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
-        if self.how is Collection.AGAIN:  # the cancellation released the authorization, so a new one may be declined
-            return Effect(units=units, charged=amount)
-        return Effect(units=units, settled=amount)
+        if self.how is not Collection.AGAIN:
+            return Effect(units=units, settled=_total([event.amount for event in change.find(payments.ParcelSettled)]))
+        if not accepted:
+            return _charge_again(change.before)
+        # The cancellation released the authorization, so the gateway may decline a new one.
+        return Effect(units=units, charged=value_handed_over(change.after) - value_handed_over(change.before))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if settled := earlier.find(payments.ParcelSettled):

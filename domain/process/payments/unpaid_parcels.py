@@ -12,8 +12,11 @@ from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.payments.capture_amounts import parcel_value
+from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import balance, repaid
+from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.values import Money
 
 _NO_UNPAID_PARCELS = "there is nothing to collect: the order has no shipped parcel with a failed payment"
 
@@ -57,6 +60,15 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
             view = extend(view, stream, events)  # type: ignore[arg-type]
             changes += ((stream, events),)
     return changes + _release_payment_hold(view, by, note, now)
+
+
+def repaid_advance(before: OrderView, accepted: OrderView, due: Money) -> int:
+    """Return how much of the price of newly accepted goods `due` lacks, because it deducts money that was paid back."""
+    outside = non_gateway_refunds.repaid_unused(before) - non_gateway_refunds.repaid_unused(accepted)
+    credited = value_handed_over(accepted).amount - value_handed_over(before).amount - due.amount
+    money = balance(before)
+    returned = money.received - money.kept + repaid(before)
+    return outside + max(0, min(credited, returned))
 
 
 def _release_payment_hold(view: OrderView, by: str, note: Note, now: datetime) -> Changes:

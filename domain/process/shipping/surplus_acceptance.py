@@ -13,6 +13,7 @@ from orderwright.domain.process.core.context import Changes, Context, after, on_
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
+from orderwright.domain.process.payments.unpaid_parcels import repaid_advance
 from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus, reason_not_to_collect
 from orderwright.domain.process.stock.allocation import end_plans
 from orderwright.domain.streams import fulfillment_id
@@ -36,13 +37,17 @@ def accept_cancelled(
         raise CommandRefused(reason)
     changes: Changes = ()
     for source, units in cancelled_surplus(view).items():
-        number, accepted = accept_units(after(view, changes), source, units, context, was_cancelled=True)
+        before = after(view, changes)
+        number, accepted = accept_units(before, source, units, context, was_cancelled=True)
         changes += accepted
         if how:
             current = after(view, changes)
+            due = parcel_value(current, number)
+            repaid = repaid_advance(before, current, due)
             settled = payments.SettleParcel(
                 fulfillment_id=fulfillment_id(view.order_id, number),
-                amount=parcel_value(current, number),
+                amount=view.money(due.amount + repaid),
+                repaid=repaid,
                 how=how,
                 by=by,
                 note=note,
