@@ -128,16 +128,16 @@ def _check_items(view: OrderView) -> Iterator[Item]:
 
 
 def _hold_items(view: OrderView) -> Iterator[Item]:
-    for name, hold in () if view.order.closed else view.order.holds.items():
+    """Yield the holds of an open order, except those that another item explains."""
+    if view.order.closed:
+        return
+    for name, hold in view.order.holds.items():
         if name == HoldReason.SHOP_CHANGE and {item.key for item in shops.change_items(view)} - view.process.dismissed:
             continue  # the change itself is listed
         if any(conflict.hold == name for conflict in open_conflicts(view).values()):
             continue
-        if (
-            name == UNKNOWN_CONTENTS
-            and is_held_for_unknown_contents(view)
-            and goods_checks.left_with_unknown_contents(view)
-        ):
+        awaits_contents = name == UNKNOWN_CONTENTS and is_held_for_unknown_contents(view)
+        if awaits_contents and goods_checks.left_with_unknown_contents(view):
             continue  # the check is listed, and its answer releases the hold
         problem = f"On hold ({hold_label(hold)})"
         if cause := hold_cause(view, name):

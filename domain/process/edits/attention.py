@@ -14,8 +14,10 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
     for edit in view.order.edits:
         if edit.refusal is None:
             continue
-        request, key = edit.request, f"edit-{edit.request.number}"
-        surcharge, action = view.payment.surcharges.get(request.number), "Tell the customer, or edit the order again."
+        request = edit.request
+        key = f"edit-{edit.request.number}"
+        surcharge = view.payment.surcharges.get(request.number)
+        action = "Tell the customer, or edit the order again."
         due = format_money(surcharge.amount if surcharge else view.money(request.due))
         to_pay_back = None
         if surcharge and surcharge.status == "captured":
