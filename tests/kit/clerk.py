@@ -15,7 +15,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.values import by_line
-from tests.kit.examples import OSLO
+from tests.kit.orders import OSLO
 
 NOTE = "as advised"
 MAX_ITEMS = 50

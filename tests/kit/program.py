@@ -16,7 +16,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.kit.faults.fork_server import Child, fork_server
+from tests.kit.fork_server import Child, fork_server
+from tests.kit.orders import BERLIN, order_document
 from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
 
@@ -146,16 +147,8 @@ def assert_no_traceback(result: ProcessResult) -> ProcessResult:
 
 def order_line(number: int, **changes: object) -> bytes:
     """Return a valid order as JSON, without a trailing newline."""
-    order = {
-        "order_id": f"A-{number}",
-        "customer_id": "C-1",
-        "currency": "EUR",
-        "lines": [{"sku": "TEA", "quantity": 1, "amount": 500}],
-        "shipping": 0,
-        "total": 500,
-        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Berlin", "country": "DE"},
-        "payment": {"token": "tok_1"},
-    }
+    tea = {"sku": "TEA", "quantity": 1, "amount": 500}
+    order = order_document(f"A-{number}", tea, shipping=0, customer_id="C-1", ship_to=BERLIN, token="tok_1")
     return json.dumps({**order, **changes}).encode()
 
 

@@ -7,8 +7,8 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, Service, SettledElsewhere
 from orderwright.domain.values import OrderLine
-from tests.kit.examples import eur
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.orders import eur
+from tests.kit.shop.shop import Shop
 
 ACTIONS = 40
 
@@ -16,7 +16,7 @@ ACTIONS = 40
 def violations(seed):
     """Run one history and return the violated properties. Prints each applied command."""
     random, orders = Random(seed), ["o1"]
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku in ("cup", "pot", "mug"):
             shop.receive(sku, random.randint(2, 8), random.choice(["north", "south"]))
         shop.submit(**_order(random))

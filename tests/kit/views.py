@@ -9,7 +9,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.process import OrderView, Policy, react
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.values import Money
-from tests.kit.examples import NOON, an_order, eur
+from tests.kit.orders import NOON, an_order, eur
 
 POLICY = Policy()
 NEXT_WEEK = NOON + timedelta(days=7)

@@ -13,8 +13,8 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
-from tests.kit.examples import ADA
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.orders import ADA
+from tests.kit.shop.pipeline import PostgresPipeline
 
 
 class WakeUpRecorder:
@@ -95,6 +95,6 @@ class FakeBreakers(AllClosed):
         self.reports.append((dependency, run.key.order_id, error))
 
 
-def rows(shop: PostgresShop, step: Step) -> list[tuple[str, int, str | None]]:
+def rows(shop: PostgresPipeline, step: Step) -> list[tuple[str, int, str | None]]:
     found = [row for row in shop.store.runs() if row.key.step == step]
     return [(row.state, row.attempts, row.parked_on) for row in found]

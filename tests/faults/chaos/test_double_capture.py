@@ -12,6 +12,7 @@ import psycopg
 
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.deployment.processes import CommandLine, Role, Supervisor, environment_of
+from tests.kit.orders import BOSTON, order_document
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
@@ -80,17 +81,16 @@ def _orders(directory: Path) -> Path:
 
 
 def _order(number: int) -> dict[str, object]:
-    return {
-        "order_id": f"A-{number:03}",
-        "customer_id": "C-1",
-        "currency": "EUR",
-        "lines": [{"sku": "TEA", "quantity": 1, "amount": 500, "name": "Tea"}],
-        "shipping": 490,
-        "total": 990,
-        "ship_to": {"name": "Ada Byron", "street": "Main St 1", "city": "Boston", "country": "US"},
-        "payment": {"token": "tok_1"},
-        "shipping_policy": "ship-complete",
-    }
+    tea = {"sku": "TEA", "quantity": 1, "amount": 500, "name": "Tea"}
+    return order_document(
+        f"A-{number:03}",
+        tea,
+        shipping=490,
+        customer_id="C-1",
+        ship_to=BOSTON,
+        token="tok_1",
+        shipping_policy="ship-complete",
+    )
 
 
 def _captures(simulator: Simulator) -> tuple[int, int]:

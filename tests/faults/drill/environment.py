@@ -15,8 +15,8 @@ from tests.faults.drill.progress_monitor import Probe, ProgressMonitor
 from tests.faults.drill.targets import Node, Process, Target
 from tests.kit.deployment.deployment import Deployment, DeploymentConfig
 from tests.kit.deployment.processes import Role
-from tests.kit.faults.fork_server import fork_server
 from tests.kit.faults.proxy import Proxy
+from tests.kit.fork_server import fork_server
 from tests.kit.servers.etcd import EtcdCluster, EtcdMember
 from tests.kit.servers.patroni import PatroniCluster
 from tests.kit.servers.rabbitmq_cluster import RabbitCluster

@@ -5,7 +5,7 @@ from collections import Counter
 from subprocess import TimeoutExpired
 
 from tests.kit.deployment.deployment import Deployment
-from tests.kit.faults.fork_server import Child
+from tests.kit.fork_server import Child
 
 TIMEOUT_S = 60.0
 

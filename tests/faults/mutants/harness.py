@@ -1,6 +1,7 @@
 """Harness for one mutation scenario: the product's processes, the simulator, the observer and their output."""
 
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -12,10 +13,13 @@ from typing import Any
 
 import psycopg
 
-from tests.faults.mutants.processes import ForkServer, Process
+from tests.faults.mutants.processes import Process
 from tests.kit.checker.api import collect_evidence
 from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.provider_ledgers import with_easypost_labels
+from tests.kit.faults.clocks import SKEW_ENV
+from tests.kit.fork_server import ForkServer, without_settings
+from tests.kit.orders import BOSTON, order_document
 from tests.kit.paths import ROOT
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
@@ -64,7 +68,7 @@ class Harness:
         self._history_lock = threading.Lock()
         self._connection_lock = threading.Lock()
         self._connection: psycopg.Connection[tuple[Any, ...]] | None = None
-        self.fork_server = ForkServer(code, directory)
+        self.fork_server = ForkServer(directory / "fork_server.txt", code)
         self.roles: list[Process] = []
         self.simulator: Simulator | None = None
         self._observer: subprocess.Popen[bytes] | None = None
@@ -112,11 +116,16 @@ class Harness:
         if points:
             overrides["ORDERWRIGHT_FAILPOINTS"] = points
             overrides["ORDERWRIGHT_FAILPOINTS_LOG"] = str(self.directory / f"{name or role}.points")
-        process = self.fork_server.start(
-            [role, *args], env={**self.settings, **overrides}, name=name or f"{role}-{len(self.roles)}", skew_s=skew_s
-        )
+        if skew_s:
+            overrides[SKEW_ENV] = str(skew_s)
+        process = self._fork([role, *args], name or f"{role}-{len(self.roles)}", overrides)
         self.roles.append(process)
         return process
+
+    def _fork(self, args: list[str], name: str, overrides: dict[str, str]) -> Process:
+        environment = without_settings(os.environ) | self.settings | overrides
+        log = self.directory / f"{name}.log"
+        return Process(self.fork_server.start(args, environment=environment, folder=self.directory, log=log))
 
     def start_sweeper(self, *args: str, name: str) -> Process:
         """Start a worker and wait for its first sweep, after which it depends on wake-ups."""
@@ -139,7 +148,7 @@ class Harness:
 
     def command(self, *args: str, within_s: float = 60.0) -> int | None:
         """Run a CLI command and return its exit code, or None if it timed out."""
-        process = self.fork_server.start([*args], env=self.settings, name="commands")
+        process = self._fork([*args], "commands", {})
         code = process.wait(within_s)
         if code is None:
             process.kill()
@@ -286,17 +295,16 @@ class _Stopwatch:
 
 def make_order(order_id: str, *lines: tuple[str, int, int], policy: str = "ship-partial", shipping: int = 490) -> Order:
     """Build an order from (SKU, quantity, amount) lines. The default is two units of TEA for 25.90 EUR."""
-    order_lines = lines or (("TEA", 2, 2590),)
-    return {
-        "order_id": order_id,
-        "customer_id": "customer-1",
-        "currency": "EUR",
-        "lines": [
-            {"sku": sku, "quantity": quantity, "amount": amount, "name": sku} for sku, quantity, amount in order_lines
-        ],
-        "shipping": shipping,
-        "total": sum(amount for _, _, amount in order_lines) + shipping,
-        "ship_to": {"name": "Ada Byron", "street": "Main St 1", "city": "Boston", "country": "US"},
-        "payment": {"token": "tok_1"},
-        "shipping_policy": policy,
-    }
+    items = [
+        {"sku": sku, "quantity": quantity, "amount": amount, "name": sku}
+        for sku, quantity, amount in lines or [("TEA", 2, 2590)]
+    ]
+    return order_document(
+        order_id,
+        *items,
+        shipping=shipping,
+        customer_id="customer-1",
+        ship_to=BOSTON,
+        token="tok_1",
+        shipping_policy=policy,
+    )

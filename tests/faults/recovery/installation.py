@@ -33,6 +33,7 @@ from tests.kit.deployment.deployment import BEHAVIOUR, Deployment, DeploymentCon
 from tests.kit.deployment.fake_providers import FakeProviders, fake_providers
 from tests.kit.deployment.load import Order
 from tests.kit.faults.postgres import Cluster
+from tests.kit.orders import BOSTON, order_document
 from tests.kit.postgres.backups import GUIDE, execute, run_script
 from tests.kit.postgres.pg_upgrade import PASSWORD, pg_upgrade
 from tests.kit.program import ProcessResult
@@ -81,7 +82,7 @@ _IS_IDLE = """
         AND (SELECT max(position) FROM events) <= (SELECT coalesce(min(position), 0) FROM checkpoints)"""
 
 
-class Shop(Deployment):
+class OperatedDeployment(Deployment):
     """A deployment, with the commands of its operator. Every order costs EUR 15.00."""
 
     orders: dict[str, Order]
@@ -228,7 +229,9 @@ class Original:
         return make_conninfo(cluster.dsn, options=f"-csearch_path={self.schema}", connect_timeout=30)
 
     @contextmanager
-    def shop(self, folder: Path, cluster: Cluster, settings: dict[str, str], **behavior: float) -> Iterator[Shop]:
+    def shop(
+        self, folder: Path, cluster: Cluster, settings: dict[str, str], **behavior: float
+    ) -> Iterator[OperatedDeployment]:
         """Start the simulator and run `migrate up`, but start no service."""
         values = {**_SETTINGS, **(self.easypost.settings("EAST", "WEST") if self.easypost else {}), **settings}
         plan = DeploymentConfig(
@@ -240,7 +243,7 @@ class Original:
             services=self.services,
             easypost=self.easypost,
         )
-        with closing(Shop(folder, cluster, Random(1), plan)) as shop:
+        with closing(OperatedDeployment(folder, cluster, Random(1), plan)) as shop:
             shop.orders = self.orders
             shop.start()
             yield shop
@@ -253,7 +256,7 @@ class Original:
         self._memory = deepcopy(self._provider_state())
 
     @contextmanager
-    def restored(self, method: str, folder: Path) -> Iterator[Shop]:
+    def restored(self, method: str, folder: Path) -> Iterator[OperatedDeployment]:
         """Restore a backup. The providers remember the whole history, but their idempotency keys have expired."""
         for state, saved in zip(self._provider_state(), deepcopy(self._memory), strict=True):
             state.clear()
@@ -312,23 +315,21 @@ def record_history(folder: Path, providers: str) -> Iterator[Original]:
 
 
 def _order(order_id: str, sku: str, services: FakeProviders | None) -> Order:
-    order = {
-        "order_id": order_id,
-        "customer_id": f"customer-{order_id.lower()}",
-        "email": f"{order_id.lower()}@customers.example",
-        "currency": "EUR",
-        "lines": [{"sku": sku, "quantity": 1, "amount": 1000, "name": sku.title()}],
-        "shipping": 500,
-        "total": 1500,
-        "ship_to": {"name": "Ada Byron", "street": "Main St 1", "city": "Boston", "country": "US"},
-        "payment": {"token": "tok_1"},
-    }
+    order = order_document(
+        order_id,
+        {"sku": sku, "quantity": 1, "amount": 1000, "name": sku.title()},
+        shipping=500,
+        customer_id=f"customer-{order_id.lower()}",
+        email=f"{order_id.lower()}@customers.example",
+        ship_to=BOSTON,
+        token="tok_1",
+    )
     if services:
         services.check_out([order])
     return {name: value for name, value in order.items() if not (name == "customer_id" and "GUEST" in order_id)}
 
 
-def _before_the_backup(shop: Shop, receiver: WebhookReceiver) -> None:
+def _before_the_backup(shop: OperatedDeployment, receiver: WebhookReceiver) -> None:
     receiver.secret = shop.call(f"webhooks add {receiver.url} --event 'order.*' --json").json()["secret"]
     shop.do(
         "stock receive EAST TEA 100 --delivery TEA",
@@ -348,7 +349,7 @@ def _before_the_backup(shop: Shop, receiver: WebhookReceiver) -> None:
     shop.submit(*OPEN)
 
 
-def _after_the_backup(shop: Shop, receiver: WebhookReceiver) -> None:
+def _after_the_backup(shop: OperatedDeployment, receiver: WebhookReceiver) -> None:
     shop.start_services()
     with _erasing(shop, "ERASED-LATE"):
         shop.submit(*LOST)
@@ -366,7 +367,7 @@ def _after_the_backup(shop: Shop, receiver: WebhookReceiver) -> None:
     shop.stop_services()
 
 
-def take_back(shop: Shop, order_id: str, options: str = "") -> None:
+def take_back(shop: OperatedDeployment, order_id: str, options: str = "") -> None:
     """Return the order's goods with a prepaid label, and refund them."""
     shop.call(f"returns create {order_id} --all --label")
     shop.wait(
@@ -378,7 +379,7 @@ def take_back(shop: Shop, order_id: str, options: str = "") -> None:
 
 
 @contextmanager
-def _erasing(shop: Shop, order_id: str) -> Iterator[None]:
+def _erasing(shop: OperatedDeployment, order_id: str) -> Iterator[None]:
     """Erase the order's customer while the block runs, because the command waits for the key caches."""
     with ThreadPoolExecutor(1) as pool:
         erasure = pool.submit(shop.call, f"customers erase customer-{order_id.lower()} --reason request --yes")

@@ -8,7 +8,7 @@ import pytest
 from orderwright import StepResult
 from orderwright import commands as c
 from orderwright.domain.process import Policy
-from tests.kit.shop.restorable_custom_steps import RestorableStepShop
+from tests.kit.shop.shop import Shop
 
 POINTS = ("authorize", "allocate", "dispatch", "close")
 STAGES = {"authorized": 1, "labelled": 3, "shipped": 3}
@@ -18,7 +18,7 @@ ONE_ORDER = {"authorizations": 1, "captures": 1, "labels": 1}
 
 @pytest.fixture
 def shop():
-    with closing(RestorableStepShop(Policy(sender="person"))) as shop:
+    with closing(Shop.with_backups_and_custom_steps(Policy(sender="person"))) as shop:
         yield shop
 
 
@@ -71,7 +71,7 @@ def test_a_restored_order_repeats_its_steps_and_no_other_call(shop, restore, sta
 @pytest.mark.parametrize("sender", ["carrier", "service"])
 @pytest.mark.parametrize("result", [StepResult.done({"number": 7}), StepResult.pending()], ids=["call", "wait"])
 def test_a_backup_from_any_moment_leads_to_the_same_result(restore, sender, result):
-    with closing(RestorableStepShop(Policy(sender=sender))) as shop:
+    with closing(Shop.with_backups_and_custom_steps(Policy(sender=sender))) as shop:
         for point in POINTS:
             shop.add_step(point, before=point, result=result)
         start = shop.store.head()

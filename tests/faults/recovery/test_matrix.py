@@ -16,8 +16,8 @@ from tests.faults.recovery.installation import (
     LOST,
     OPEN,
     ORDERS,
+    OperatedDeployment,
     Original,
-    Shop,
     effects,
     record_history,
     refusing,
@@ -177,7 +177,7 @@ def outcomes(rows: list[dict[str, str]]) -> dict[str, str]:
     return {row["order_id"]: row["result"] for row in rows}
 
 
-def resume_orders(shop: Shop) -> None:
+def resume_orders(shop: OperatedDeployment) -> None:
     """Resubmit the lost orders, and repeat the lost cancellations, stock delivery and return."""
     shop.submit(*LOST, "NEW")
     shop.call("stock receive EAST POT 3 --delivery POT")
@@ -187,7 +187,7 @@ def resume_orders(shop: Shop) -> None:
     take_back(shop, "RETURNED-LATE-GUEST", "--earlier-refunds deduct")
 
 
-def assert_nothing_happened_twice(shop: Shop, earlier_calls: list[tuple[str, str]]) -> None:
+def assert_nothing_happened_twice(shop: OperatedDeployment, earlier_calls: list[tuple[str, str]]) -> None:
     """Since the restore, the providers may only have served WAITING, NEW and a new refund of EUR 5.00."""
     shop.settle(closed=SHIPPED, cancelled=CANCELLED)
     evidence = shop.evidence()
@@ -210,7 +210,7 @@ def amounts(rows: list[dict[str, Any]]) -> list[tuple[str, int]]:
     return sorted((row["order_id"], row["amount"]) for row in rows)
 
 
-def assert_sequence_increased(shop: Shop, original: Original, earlier: list[dict[str, Any]]) -> None:
+def assert_sequence_increased(shop: OperatedDeployment, original: Original, earlier: list[dict[str, Any]]) -> None:
     def later() -> list[dict[str, Any]]:
         return original.webhooks()[len(earlier) :]
 

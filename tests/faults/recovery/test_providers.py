@@ -19,7 +19,7 @@ from orderwright.domain.values import Address, by_line
 from orderwright.infrastructure.gateways.adapter_selection import build_router
 from orderwright.infrastructure.gateways.easypost import label_history
 from tests.kit.clerk import Clerk, Facts
-from tests.kit.examples import POT
+from tests.kit.orders import POT
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.servers.stripe import MULTICAPTURE
 from tests.kit.shop.restorable import STRIPE
@@ -96,7 +96,7 @@ def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_g
 
 def test_a_void_at_stripe_holds_the_order(open_shop, restore):
     shop = open_shop(STRIPE, pots=0)
-    shop.place("o1", POT, payment_token=shop.token("saved card"))
+    shop.place_lines("o1", POT, payment_token=shop.token("saved card"))
     shop.work()
     backup = shop.back_up()
     shop.do(c.CancelOrder("o1"))
@@ -109,7 +109,7 @@ def test_a_void_at_stripe_holds_the_order(open_shop, restore):
 
 def test_a_cancelled_prepaid_order_is_neither_shipped_nor_refunded_again(open_shop, restore):
     shop = open_shop(STRIPE, pots=0)
-    shop.place("o1", POT, payment_token=shop.token("prepaid", 3499))
+    shop.place_lines("o1", POT, payment_token=shop.token("prepaid", 3499))
     shop.work()
     backup = shop.back_up()
     shop.do(c.CancelOrder("o1"))
@@ -169,7 +169,7 @@ def easypost(open_shop, monkeypatch):
 def test_scanned_labels_are_recorded_and_no_label_is_bought_again(easypost, restore):
     shop, names = easypost, ["o1", "o2", "o3", "o4", encode_id("#" * 30)]
     tokens = {name: shop.token("prepaid") for name in names}
-    shop.place(payment_token=tokens["o1"])
+    shop.place("o1", payment_token=tokens["o1"])
     backup = shop.back_up()
     for name in names[1:]:
         shop.submit(name, payment_token=tokens[name])

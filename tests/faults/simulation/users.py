@@ -27,6 +27,7 @@ from orderwright.infrastructure.messaging.wakeups import WakeUps
 from orderwright.models import BundleComponent
 from tests.faults.simulation.database import Connection, Killed
 from tests.faults.simulation.seeded_random import seeded_rng
+from tests.kit.orders import as_submission, order_document
 
 if TYPE_CHECKING:
     from tests.faults.simulation.world import World
@@ -50,21 +51,18 @@ def submission(seed: int, number: int, bundle_share: float = 0.0) -> OrderSubmis
     bundles = seeded_rng(seed, "bundles", number)
     lines = [line | {"sku": bundles.choice(BUNDLES)} if bundles.random() < bundle_share else line for line in lines]
     shipping = rng.choice([0, 1, 499])
-    total = sum(int(str(line["amount"])) for line in lines) + shipping
-    if total == 0:
-        shipping = total = 7
-    document: dict[str, Any] = {
-        "order_id": f"o{number}",
-        "customer_id": f"c{number}",
-        "currency": "EUR",
-        "lines": lines,
-        "shipping": shipping,
-        "total": total,
-        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Oslo", "country": rng.choice(COUNTRIES)},
-        "payment": {"token": f"tok_{number}"},
-        "shipping_policy": rng.choice(POLICIES),
-    }
-    return OrderSubmission.model_validate(document, strict=False)
+    if not shipping and not any(line["amount"] for line in lines):
+        shipping = 7
+    document = order_document(
+        f"o{number}",
+        *lines,
+        shipping=shipping,
+        customer_id=f"c{number}",
+        ship_to={"name": "Ada", "street": "Street 1", "city": "Oslo", "country": rng.choice(COUNTRIES)},
+        token=f"tok_{number}",
+        shipping_policy=rng.choice(POLICIES),
+    )
+    return as_submission(document)
 
 
 class Users:

@@ -14,7 +14,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.values import NO_ADDRESS, Units
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from tests.kit.custom_steps.erp import fake_erp
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 STEP = CustomStep("erp", before="close", timeout=timedelta(days=1))
 

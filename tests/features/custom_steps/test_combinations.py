@@ -11,9 +11,9 @@ from orderwright import commands as c
 from orderwright.domain.order import Service
 from orderwright.domain.process import Policy
 from tests.features.custom_steps.addresses import BERGEN, VIENNA
-from tests.kit.examples import CUPS, POT
+from tests.kit.orders import CUPS, POT
 from tests.kit.shop.restorable import STRIPE
-from tests.kit.shop.restorable_custom_steps import RestorableStepShop
+from tests.kit.shop.shop import Shop
 
 DIGITAL = tuple(structs.replace(line, digital=True) for line in (CUPS, POT))
 WEEK_S = 7 * 86_400
@@ -22,7 +22,7 @@ WEEK_S = 7 * 86_400
 @pytest.fixture
 def open_shop():
     def open_shop(policy=None, **behavior):
-        shops.append(stack.enter_context(closing(RestorableStepShop(policy or Policy(), **behavior))))
+        shops.append(stack.enter_context(closing(Shop.with_backups_and_custom_steps(policy or Policy(), **behavior))))
         return shops[-1]
 
     shops = []

@@ -9,7 +9,7 @@ from orderwright import CommandRefused, StepResult
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
 from tests.features.custom_steps.addresses import BERGEN, VIENNA
-from tests.kit.shop.custom_steps import StepShop
+from tests.kit.shop.shop import Shop
 
 DONE, RUN, UNDO = StepResult.done(), "run o1:step:erp:1", "undo o1:step:erp:1"
 TWO_DAYS = timedelta(days=2)
@@ -17,7 +17,7 @@ TWO_DAYS = timedelta(days=2)
 
 @pytest.fixture
 def shop():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.receive("cup", 3)
         shop.receive("pot", 1)
         yield shop
@@ -146,8 +146,8 @@ def test_a_failing_call_is_a_dead_letter_with_the_users_error_and_is_still_undon
     shop.add_step()
     shop.replies["run"] = [KeyError("customer"), SystemExit(1), KeyError("customer")]
     shop.submit()
-    [error] = shop.dead_letters()
-    assert ("`run` of the step erp raised KeyError at shop.py:" in error, shop.calls) == (True, [RUN] * 3)
+    [error] = shop.dead_letters().values()
+    assert ("`run` of the step erp raised KeyError at custom_steps.py:" in error, shop.calls) == (True, [RUN] * 3)
     cancel(shop)
     assert (shop.calls[3:], shop.closed("o1"), shop.is_idle()) == ([UNDO], True, True)
 
@@ -190,7 +190,9 @@ def test_a_failing_undo_keeps_only_the_order_open_until_it_is_skipped(shop):
     shop.replies["undo"] = [StepResult.refused("already engraved")]
     shop.submit()
     cancel(shop)
-    assert shop.dead_letters() == ["Poison: `undo` of the step erp was refused: \u2039already engraved\u203a"]
+    assert list(shop.dead_letters().values()) == [
+        "Poison: `undo` of the step erp was refused: \u2039already engraved\u203a"
+    ]
     assert (shop.closed("o1"), shop.amounts("voids"), shop.stock().available()) == (False, [4499], 3)
     shop.do(c.SkipStep("o1", name="erp", note="scrapped by hand"))
     assert (shop.closed("o1"), shop.is_idle()) == (True, True)
@@ -203,7 +205,7 @@ def test_an_invalid_result_never_counts_as_done(shop, reply):
     shop.submit()
     assert (len(shop.dead_letters()), picking(shop)) == (1, [])
     shop.do(c.SkipStep("o1", name="erp", note="entered by hand"))
-    assert (shop.dead_letters(), picking(shop), shop.statuses()) == ([], [1], ["skipped"])
+    assert (shop.dead_letters(), picking(shop), shop.statuses()) == ({}, [1], ["skipped"])
 
 
 def test_a_refused_step_needs_attention_and_can_run_again(shop):
@@ -314,7 +316,7 @@ def test_orders_keep_their_steps_and_missing_code_is_a_clear_dead_letter(shop):
     shop.steps.clear()
     shop.add_step("new")
     complete(shop, "approval")
-    [error] = shop.dead_letters()
+    [error] = shop.dead_letters().values()
     assert ("`run` of the step erp does not exist in the worker's setting" in error, shop.calls) == (True, [])
 
 
@@ -322,7 +324,7 @@ def test_a_failing_when_stops_only_its_order(shop):
     shop.add_step(when=lambda order: {"o2": False}[order.order_id])
     shop.submit()
     shop.submit("o2")
-    [error] = shop.dead_letters()
+    [error] = shop.dead_letters().values()
     assert "`when` of the step erp raised KeyError at test_lifecycle.py:" in error
     assert (shop.view("o1").order.risk, shop.view("o2").fulfillments[1].picking) == (None, True)
 

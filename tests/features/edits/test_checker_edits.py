@@ -7,13 +7,13 @@ import pytest
 
 from orderwright import commands as c
 from tests.kit.checker.mutable_evidence import MutableEvidence
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture(scope="module")
 def shop():
     """A pot is swapped and a lid added for EUR 7 while the parcel is on the pick list. Then the order is delivered."""
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1, "lid": 1}.items():
             shop.receive(sku, quantity)
         shop.submit()

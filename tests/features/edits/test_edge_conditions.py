@@ -9,13 +9,13 @@ from orderwright import CommandRefused
 from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.edits.rules import revision
-from tests.kit.shop.restorable import STRIPE, RestorableShop
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.restorable import STRIPE
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku in ("cup", "pot", "lid"):
             shop.receive(sku, 9)
         yield shop
@@ -47,8 +47,8 @@ def test_the_total_cannot_rise_after_money_was_paid_back_outside(shop):
 
 
 def test_a_checkout_payment_is_released_if_its_edited_order_is_cancelled_before_it_is_read():
-    with closing(RestorableShop(structs.replace(STRIPE, sender="person"))) as shop:
-        shop.place(payment_token=shop.token("checkout"))
+    with closing(Shop.with_backups(structs.replace(STRIPE, sender="person"))) as shop:
+        shop.place("o1", payment_token=shop.token("checkout"))
         add = [c.NewLine(sku="lid", quantity=1, amount=700)]
         shop.handler.execute(c.HoldOrder("o1"), actor="staff")
         shop.do(c.EditOrder("o1", add=add, paid_by="Cash"))

@@ -13,13 +13,13 @@ from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money
 from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
-from tests.kit.examples import CUPS, POT
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.orders import CUPS, POT
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1, "lid": 2}.items():
             shop.receive(sku, quantity)
         yield shop

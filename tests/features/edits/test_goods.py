@@ -24,11 +24,10 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
-from tests.kit.examples import CUPS, OSLO, POT, eur
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
-from tests.kit.shop.custom_steps import StepShop
-from tests.kit.shop.returns import ReturnsShop
-from tests.kit.shop.warehouses import LOGISTICS, STAFF, SUPPLIER, MixedShop
+from tests.kit.orders import CUPS, OSLO, POT, eur
+from tests.kit.shop.shop import Shop
+from tests.kit.shop.warehouses import LOGISTICS, STAFF, SUPPLIER
 
 VASE = [c.Swap(line=2, sku="vase")]
 ADD_LID = {"add": LID, "paid_by": "Cash"}
@@ -36,7 +35,7 @@ ADD_LID = {"add": LID, "paid_by": "Cash"}
 
 @pytest.fixture
 def open_shop():
-    def start(kind=ReturnsShop, *warehouses, at="north"):
+    def start(kind=Shop, *warehouses, at="north"):
         shops.append(shop := stack.enter_context(closing(kind(*warehouses))))
         for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1, "lid": 2}.items():
             shop.receive(sku, quantity, at)
@@ -47,7 +46,7 @@ def open_shop():
         yield start
         for shop in shops:
             assert [job.last_error for job in shop.store.runs() if job.state == "dead"] == []
-            assert isinstance(shop, MixedShop) or shop.violations() == []
+            assert shop.remote or shop.violations() == []
 
 
 @pytest.fixture
@@ -222,12 +221,12 @@ def forecast(shop, **changes):
 
 
 def test_the_forecast_counts_a_supplier_for_the_skus_that_it_lists(open_shop):
-    shop = open_shop(MixedShop, STAFF, {**SUPPLIER, "skus": ["vase"]}, at="staff")
+    shop = open_shop(Shop.with_warehouses, STAFF, {**SUPPLIER, "skus": ["vase"]}, at="staff")
     shop.handler = replace(shop.handler, warehouses=("staff", "supplier"))
     shop.submit()
     assert (forecast(shop, swap=VASE), forecast(shop, swap=[c.Swap(line=2, sku="jug")])) == ({}, {"jug": 1})
     edit(shop, swap=VASE)
-    assert shop.parcels() == ["staff", "supplier"]
+    assert shop.parcel_warehouses() == ["staff", "supplier"]
 
 
 def test_the_forecast_for_a_pickup_counts_only_its_store(shop):
@@ -248,7 +247,7 @@ def test_the_forecast_counts_the_units_that_the_order_keeps_also_if_another_orde
 
 
 def test_a_warehouse_service_gets_a_new_pick_and_no_person_is_asked(open_shop):
-    shop = open_shop(MixedShop, LOGISTICS, at="logistics")
+    shop = open_shop(Shop.with_warehouses, LOGISTICS, at="logistics")
     shop.submit()
     edit(shop, swap=BIG_POT)
     picked = shop.world.requests(outside.PickParcel)[-1][0]
@@ -257,7 +256,7 @@ def test_a_warehouse_service_gets_a_new_pick_and_no_person_is_asked(open_shop):
 
 @pytest.mark.parametrize("changes", [{"swap": BIG_POT}, {"add": LID, "payment": TOKEN}])
 def test_an_edit_changes_nothing_if_the_warehouse_cannot_stop_the_pick(open_shop, changes, monkeypatch):
-    shop = open_shop(MixedShop, LOGISTICS, at="logistics")
+    shop = open_shop(Shop.with_warehouses, LOGISTICS, at="logistics")
     shop.submit()
     before = shop.view("o1")
     monkeypatch.setattr(shop.remote["logistics"].warehouse, "stand_down", lambda _: outside.Refused(code="too_late"))
@@ -316,7 +315,7 @@ def test_a_hold_rule_sees_the_new_contents(shop):
 
 @pytest.mark.parametrize("before", ["authorize", "allocate", "dispatch"])
 def test_a_step_that_only_waits_is_repeated_for_added_units_but_not_for_fewer(open_shop, before):
-    shop = open_shop(StepShop)
+    shop = open_shop(Shop.with_custom_steps)
     shop.add_step("approval", before, run=None, undo=None, timeout=timedelta(days=1))
     shop.submit()
     shop.do(c.CompleteStep("o1", name="approval"))
@@ -330,7 +329,7 @@ def test_a_step_that_only_waits_is_repeated_for_added_units_but_not_for_fewer(op
 
 @pytest.mark.parametrize("has_started", [False, True])
 def test_the_payment_of_an_edit_waits_for_a_step_before_the_authorization(open_shop, has_started):
-    shop = open_shop(StepShop)
+    shop = open_shop(Shop.with_custom_steps)
     shop.add_step("approval", "authorize", run=None, undo=None, timeout=timedelta(days=1))
     (shop.submit if has_started else shop.place)("o1")
     edit(shop, add=LID, payment=TOKEN)
@@ -362,7 +361,7 @@ def test_a_fraud_hold_stops_the_capture_of_an_edit_and_its_timer_still_runs(shop
 
 
 def test_a_when_function_adds_a_step_for_the_new_contents(open_shop):
-    shop = open_shop(StepShop)
+    shop = open_shop(Shop.with_custom_steps)
     shop.add_step("export", when=lambda order: [line.sku for line in order.lines] == ["cup", "big-pot"])
     shop.submit()
     edit(shop, swap=BIG_POT)
@@ -370,7 +369,7 @@ def test_a_when_function_adds_a_step_for_the_new_contents(open_shop):
 
 
 def test_an_undo_gets_the_order_that_its_run_got_before_the_edit(open_shop):
-    shop = open_shop(StepShop)
+    shop = open_shop(Shop.with_custom_steps)
     shop.add_step("erp", result=StepResult.done())
     shop.submit()
     for total in (TOTAL + 700, TOTAL + 1400):
@@ -380,7 +379,7 @@ def test_an_undo_gets_the_order_that_its_run_got_before_the_edit(open_shop):
 
 
 def test_goods_cannot_be_added_once_a_shipment_rules_out_repeating_a_step(open_shop):
-    shop = open_shop(StepShop)
+    shop = open_shop(Shop.with_custom_steps)
     shop.add_step("erp", result=StepResult.done())
     shop.submit()
     edit(shop, swap=BIG_POT)

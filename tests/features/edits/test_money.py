@@ -18,7 +18,7 @@ from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
-from tests.kit.shop.restorable import RestorableShop
+from tests.kit.shop.shop import Shop
 
 TOTAL = 4499
 LID = [c.NewLine(sku="lid", quantity=1, amount=700)]
@@ -30,7 +30,7 @@ def open_shop():
 
     def open_shop(kind="checkout", *, submit=True):
         policy = Policy(sender="person", sync_payments=bool(kind), paid_before=("pi_", "cs_") if kind else ())
-        shop = stack.enter_context(closing(RestorableShop(policy)))
+        shop = stack.enter_context(closing(Shop.with_backups(policy)))
         for sku in ("cup", "pot", "lid"):
             shop.receive(sku, 9)
         shop.own = shop.token(kind) if kind else "tok"

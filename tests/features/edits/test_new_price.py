@@ -10,16 +10,16 @@ from orderwright import commands as c
 from orderwright.domain.order import Service
 from orderwright.domain.process.custom_steps import progress
 from tests.kit.example_edits import BIG_POT, TOTAL, edit, finish, pick_list
-from tests.kit.shop.custom_steps import StepShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def shop():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         for sku, quantity in {"cup": 3, "pot": 1, "big-pot": 1}.items():
             shop.receive(sku, quantity)
         yield shop
-        assert (shop.violations(), shop.dead_letters()) == ([], [])
+        assert (shop.violations(), shop.dead_letters()) == ([], {})
 
 
 def new_price(amount, line=2):

@@ -23,7 +23,7 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.ordinals import Email, Template, parse_email
 from orderwright.domain.process.orders.notifications import begin_notify
 from tests.kit.emails import render
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 SWAP = [c.Swap(line=2, sku="big/pot", name="Big pot")]
 LID = [c.NewLine(sku="lid", quantity=1, amount=700, line_id="L9")]
@@ -32,7 +32,7 @@ TOKEN = "tok_second"
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku in ("cup", "pot", "big/pot", "lid"):
             shop.receive(sku, 3)
         shop.submit(letters=("placed",))

@@ -6,11 +6,12 @@ import pytest
 
 from orderwright import CommandRefused
 from orderwright import commands as c
-from tests.kit.shop.bundles import CUP, BundleShop
+from tests.kit.shop.bundles import CUP
+from tests.kit.shop.shop import Shop
 
 
 def test_a_refunded_capture_does_not_count_toward_goods_that_ship_after_their_cancellation():
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         shop.fill(cup=1)
         shop.order({"sku": "ebook", "quantity": 1, "amount": 900, "digital": True}, CUP)
         shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="cup", amount=5000)], paid_by="Cash"))

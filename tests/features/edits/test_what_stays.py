@@ -22,8 +22,8 @@ from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
 from tests.kit.example_edits import TOKEN, edit, finish, pick_list
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
-from tests.kit.shop.bundles import CUP, SET, SHIPPING, BundleShop, sets, submission
-from tests.kit.shop.returns import WAREHOUSES
+from tests.kit.shop.bundles import CUP, SET, SHIPPING, sets, submission
+from tests.kit.shop.shop import WAREHOUSES, Shop
 
 LAMP = {"sku": "lamp", "quantity": 1, "amount": 1000, "name": "Desk lamp", "weight_g": 700}
 EBOOK = {"sku": "ebook", "quantity": 1, "amount": 500, "digital": True}
@@ -32,7 +32,7 @@ CHEAPER = [c.Swap(line=1, sku="lamp", amount=900)]
 
 @pytest.fixture
 def shop():
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         yield shop
         assert shop.violations() == []
         assert [job.last_error for job in shop.store.runs() if job.state == "dead"] == []

@@ -20,14 +20,14 @@ from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.cli.exit_codes import error_message
 from orderwright.entrypoints.cli.write_command_options import describe
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 TOTAL = 4499
 
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 3)
         shop.receive("pot", 1)
         yield shop

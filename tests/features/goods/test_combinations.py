@@ -12,7 +12,8 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import PickStatus
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Units, by_line
-from tests.kit.shop.restorable import STRIPE, RestorableShop
+from tests.kit.shop.restorable import STRIPE
+from tests.kit.shop.shop import Shop
 
 TOTAL = 4499
 
@@ -23,7 +24,7 @@ def open_shop():
 
     def start(payment=None, sender="person", **changes):
         policy = replace(STRIPE if payment else Policy(), sender=sender)
-        shop = stack.enter_context(closing(RestorableShop(policy, pick_ms=3_600_000)))
+        shop = stack.enter_context(closing(Shop.with_backups(policy, pick_ms=3_600_000)))
         shop.receive("cup", 3)
         shop.receive("pot", 1)
         shop.submit(**changes, **({"payment_token": shop.token(payment)} if payment else {}))

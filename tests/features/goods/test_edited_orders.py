@@ -13,9 +13,10 @@ from orderwright.domain.process.core.actions import ActionName, Condition
 from orderwright.domain.values import Units, add_units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.kit.clerk import Clerk
-from tests.kit.examples import NOON
 from tests.kit.goods.purchase import by_sku
-from tests.kit.shop.bundles import BundleShop, sets
+from tests.kit.orders import NOON
+from tests.kit.shop.bundles import sets
+from tests.kit.shop.shop import Shop
 
 ALL = {1: 3, 2: 1}
 COLLECTIONS = [ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, ActionName.WRITE_OFF_PAYMENT]
@@ -23,7 +24,7 @@ COLLECTIONS = [ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, Action
 
 @pytest.fixture
 def shop():
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         shop.fill(cup=5, pot=1, jug=1)
         yield shop
         assert shop.violations() == []

@@ -7,7 +7,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.goods.shop import POLL_INTERVAL, Carrier
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 BOX = (1, 3)
 
@@ -15,7 +15,7 @@ BOX = (1, 3)
 @pytest.fixture
 def shop():
     """Parcels 1 (a cup) and 3 (another cup) left in one box. Parcel 2 is still on the pick list."""
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.carrier = Carrier(shop, seed=0)
         shop.receive("cup", 3)
         shop.receive("pot", 1)

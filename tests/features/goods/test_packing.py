@@ -10,14 +10,14 @@ from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
 from orderwright.domain.process.attention.order_problems import order_items
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
 
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         for sku, quantity in (("cup", 6), ("pot", 2), ("jug", 1), ("urn", 1)):
             shop.receive(sku, quantity)
         shop.submit()

@@ -7,15 +7,15 @@ import pytest
 from orderwright import StepResult
 from orderwright import commands as c
 from orderwright.domain.order import ShippingPolicy
-from tests.kit.shop.bundles import CUP, SET, BundleShop
-from tests.kit.shop.custom_steps import StepShop
+from tests.kit.shop.bundles import CUP, SET
+from tests.kit.shop.shop import Shop
 
 POT = {"sku": "pot", "quantity": 1, "amount": 3000}
 
 
 @pytest.fixture
 def shop():
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         yield shop
         assert shop.violations() == []
 
@@ -44,7 +44,7 @@ def test_an_added_sku_that_is_written_off_keeps_the_place_of_its_edit(shop):
 
 
 def test_a_custom_step_that_an_edit_repeats_does_not_free_the_reserved_units():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.add_step(result=StepResult.done())
         shop.receive("cup", 3)
         shop.submit(policy=ShippingPolicy.COMPLETE)
@@ -55,7 +55,7 @@ def test_a_custom_step_that_an_edit_repeats_does_not_free_the_reserved_units():
 
 
 def test_an_order_reserves_its_units_again_in_the_command_that_completes_its_custom_step():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.add_step(when=lambda order: order.country == "AT")
         shop.receive("cup", 3)
         shop.submit()
@@ -81,7 +81,7 @@ def test_a_bundle_whose_parts_have_different_places_is_reserved_where_it_is_comp
 
 
 def test_an_added_sku_that_is_out_of_stock_joins_the_queue_with_its_edit():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.add_step(result=StepResult.done())
         shop.receive("cup", 3)
         shop.receive("pot", 1)

@@ -3,7 +3,7 @@
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import drive, new_order_request
+from tests.kit.shop.pipeline import drive, new_order_request
 
 
 def start_new_timeline(shop):

@@ -21,9 +21,10 @@ from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.domain.values import OrderLine, by_line
 from tests.kit.clerk import Clerk, Facts
-from tests.kit.examples import eur
+from tests.kit.orders import eur
 from tests.kit.servers.stripe import MULTICAPTURE
-from tests.kit.shop.restorable import STRIPE, RestorableShop
+from tests.kit.shop.restorable import STRIPE
+from tests.kit.shop.shop import Shop
 
 TOTAL, UNITS = 4499, 4
 MUG = OrderLine(number=1, sku="mug", quantity=1, amount=0)
@@ -170,7 +171,7 @@ class Records(Facts):
 @contextmanager
 def restored(*, payment, sender, behavior, stocked, history, moment, with_command):
     base = Policy(one_capture="one_capture" in behavior) if payment == "simulator" else STRIPE
-    with closing(RestorableShop(structs.replace(base, sender=sender), **behavior)) as shop:
+    with closing(Shop.with_backups(structs.replace(base, sender=sender), **behavior)) as shop:
         changes = {}
         if payment != "simulator":
             shop.stripe.behave(multicapture="one_capture" not in behavior)

@@ -14,7 +14,7 @@ from orderwright.domain.process.attention.hold_descriptions import hold_advice, 
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.features.recovery.dead_letters import confirm
-from tests.kit.examples import CUPS, POT, eur
+from tests.kit.orders import CUPS, POT, eur
 from tests.kit.shop.restorable import FOREVER_S, STRIPE
 
 ONE_ORDER = {"authorizations": 1, "captures": 1, "labels": 1, "scans": 1}
@@ -26,7 +26,7 @@ def cause(shop, order_id="o1"):
 
 def test_an_order_that_was_open_in_the_backup_is_not_charged_or_shipped_again(open_shop, restore):
     shop = open_shop()
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.work()
     restore(shop, backup)
@@ -91,7 +91,7 @@ def test_a_backup_from_any_moment_of_an_order_leads_to_the_same_result(open_shop
 
 def test_a_cancelled_backorder_is_held_instead_of_shipping_unpaid(open_shop, restore):
     shop = open_shop(pots=0)
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     backup = shop.back_up()
     shop.do(c.CancelOrder("o1"))
@@ -110,7 +110,7 @@ def test_a_cancelled_backorder_is_held_instead_of_shipping_unpaid(open_shop, res
 
 def test_releasing_an_order_whose_authorization_was_voided_authorizes_it_again(open_shop, restore):
     shop = open_shop(pots=0)
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     backup = shop.back_up()
     shop.do(c.CancelOrder("o1"))
@@ -207,7 +207,7 @@ def test_goods_from_a_lost_delivery_are_held_and_then_not_shipped_again(open_sho
 
 def test_a_lost_partial_cancellation_is_neither_shipped_nor_charged(open_shop, restore):
     shop = open_shop()
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.do(c.CancelOrder("o1", lines=[(2, 1)]))
     restore(shop, backup)
@@ -244,13 +244,13 @@ def test_a_release_replaces_a_cancelled_pick_and_a_refunded_label(open_shop, pot
     shop = open_shop(Policy(sender="service"), pots=pots_in_backup, pick_ms=3_600_000)
     backup = shop.back_up()
     shop.receive("pot", 1)
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     shop.do(c.CancelOrder("o1"))
     shop.work()
     shop.restore(backup)
     shop.recover()
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     assert shop.holds() == ["RECOVERY"]
 
@@ -297,7 +297,7 @@ def test_a_parcel_that_now_contains_more_than_was_shipped_needs_a_report(open_sh
 
 def test_calls_that_workers_repeated_before_the_recovery_are_reported(open_shop):
     shop = open_shop(pots=0)
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     backup = shop.back_up()
     shop.receive("pot", 2)
@@ -318,7 +318,7 @@ def test_a_different_order_with_a_reused_id_is_held(open_shop, restore):
     backup = shop.back_up()
     shop.submit()
     restore(shop, backup)
-    shop.place("o1", CUPS)
+    shop.place_lines("o1", CUPS)
     shop.work()
     assert "another order with the same ID" in cause(shop)
     assert (shop.view("o1").fulfillments, shop.effects()) == ({}, ONE_ORDER)
@@ -326,7 +326,7 @@ def test_a_different_order_with_a_reused_id_is_held(open_shop, restore):
 
 def test_cancelling_an_order_that_has_shipped_after_the_backup_needs_confirmation(open_shop):
     shop = open_shop(pots=0)
-    shop.place("o1", POT)
+    shop.place_lines("o1", POT)
     shop.work()
     backup = shop.back_up()
     shop.receive("pot", 1)
@@ -393,7 +393,7 @@ def test_a_failover_that_lost_nothing_holds_no_order(open_shop):
 
 def test_a_check_waits_for_the_carrier_without_using_attempts(open_shop):
     shop = open_shop()
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.work()
     shop.restore(backup)
@@ -415,7 +415,7 @@ def test_a_check_waits_for_the_carrier_without_using_attempts(open_shop):
 
 def test_a_dry_run_reports_the_same_and_stores_nothing(open_shop):
     shop = open_shop()
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.work()
     shop.submit("lost")
@@ -441,7 +441,7 @@ class TestExpiredLookups:
     def shop(self, open_shop, request):
         shop = open_shop(inquiry_ttl_s=None, has_ledger=getattr(request, "param", True))
         shop.submit("earlier")
-        shop.place()
+        shop.place("o1")
         backup = shop.back_up()
         shop.work()
         shop.submit("lost")

@@ -4,13 +4,13 @@ from contextlib import closing
 
 import pytest
 
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def stocked():
     """A shop with 6 cups and 2 pots. The invariants are checked after the test."""
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 6)
         shop.receive("pot", 2)
         yield shop

@@ -16,7 +16,7 @@ from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.values import by_line
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.example_edits import TOKEN
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 class UnrelatedRefund(Facts):
@@ -68,7 +68,7 @@ def test_a_lost_parcel_that_the_shop_may_have_refunded_is_compensated_only_if_th
 
 
 def test_a_refund_with_an_unknown_outcome_is_not_paid_in_another_way():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 3)
         shop.receive("pot", 1)
         shop.submit()

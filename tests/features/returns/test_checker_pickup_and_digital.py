@@ -12,10 +12,10 @@ from tests.kit.checker.api import collect_evidence
 from tests.kit.checker.completion import effects_happened_once
 from tests.kit.checker.mutable_evidence import MutableEvidence
 from tests.kit.checker.read_models import read_models_match_events
-from tests.kit.examples import CUPS, POT, an_order
+from tests.kit.orders import CUPS, POT, an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.returns import ReturnsShop
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
+from tests.kit.shop.shop import Shop
 
 ORDER = {"lines": (CUPS, replace(POT, digital=True)), "service": Service.PICK_UP, "pickup_at": "north"}
 
@@ -31,7 +31,7 @@ ORDER = {"lines": (CUPS, replace(POT, digital=True)), "service": Service.PICK_UP
     ],
 )
 def test_a_corruption_is_detected(event, stream, corrupt, finding):
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 3)
         shop.submit(**ORDER)
         shop.ship(outcome=None)

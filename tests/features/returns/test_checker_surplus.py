@@ -11,7 +11,7 @@ from orderwright.domain.process.shipping import departures
 from tests.kit.checker.completion import every_order_ends_once
 from tests.kit.checker.evidence import Evidence
 from tests.kit.checker.mutable_evidence import MutableEvidence
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 def sent_after_cancellation(shop):
@@ -86,7 +86,7 @@ def findings(shop, evidence):
 
 @pytest.fixture
 def stocked():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 3)
         shop.receive("pot", 1)
         yield shop

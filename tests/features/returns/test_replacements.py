@@ -10,7 +10,7 @@ from orderwright.application.privacy.customer_orders import obligations
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Refused
-from tests.kit.examples import CUPS, OSLO, POT, an_order, eur
+from tests.kit.orders import CUPS, OSLO, POT, an_order, eur
 
 RESHIP = c.ResolveParcel("o1", resolution="replace")
 

@@ -12,7 +12,7 @@ from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.returns.eligibility import return_deadlines, units_within_window
-from tests.kit.examples import eur
+from tests.kit.orders import eur
 from tests.kit.payments.scenario import Scenario
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.kit.shop.warehouses import MixedShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
@@ -10,7 +10,7 @@ def open_shop():
     shops = []
 
     def open_shop(*entries, **settings):
-        shops.append(MixedShop(*entries, **settings))
+        shops.append(Shop.with_warehouses(*entries, **settings))
         return shops[-1]
 
     yield open_shop

@@ -22,7 +22,7 @@ def shop(open_shop):
 def test_a_refused_parcel_releases_its_stock_and_label_and_ships_from_another_warehouse(shop):
     shop.stock_up("staff")
     shop.submit()
-    assert (shop.parcels(), shop.holds(), shop.stock("cup", "logistics").allocated) == (["staff"], [], 0)
+    assert (shop.parcel_warehouses(), shop.holds(), shop.stock("cup", "logistics").allocated) == (["staff"], [], 0)
     assert [row["refunded_at"] is not None for row in shop.ledger("labels")] == [True, False]
     shop.ship()
     assert (shop.view("o1").order.closed, shop.amounts("captures")) == ("delivered", [4499])
@@ -31,7 +31,7 @@ def test_a_refused_parcel_releases_its_stock_and_label_and_ships_from_another_wa
 @pytest.mark.parametrize("policy", list(ShippingPolicy))
 def test_an_operator_decides_if_no_other_warehouse_has_the_goods(shop, policy):
     shop.submit(policy=policy)
-    shop.pass_time(days=1)
+    shop.advance(days=1)
     [item] = order_items(shop.view("o1"))
     assert "logistics refused the parcel, and no other warehouse has the goods" in item.problem
     assert item.command == "orderwright orders release o1 --reason NO_WAREHOUSE"
@@ -60,7 +60,7 @@ def test_an_order_with_a_backorder_is_held_when_only_the_refusing_warehouse_gets
     shop.receive("cup", 3, "logistics")
     shop.receive("cup", 3, "staff")
     shop.submit()
-    assert (shop.parcels(), shop.holds()) == (["staff"], [])
+    assert (shop.parcel_warehouses(), shop.holds()) == (["staff"], [])
     shop.receive("pot", 1, "logistics")
     shop.work()
     assert (shop.holds(), shop.dead_letters(), shop.stock("pot", "logistics").available()) == (["NO_WAREHOUSE"], {}, 1)
@@ -82,14 +82,14 @@ def test_units_that_a_supplier_lacks_ship_from_elsewhere(open_shop):
     shop.stock_up("logistics")
     shop.submit()
     shop.do(c.ReportShortPick("o1", lines={2: 1}))
-    assert shop.parcels() == ["supplier", "logistics"]
+    assert shop.parcel_warehouses() == ["supplier", "logistics"]
 
 
 def test_an_unknown_outcome_is_not_a_refusal(shop):
     shop.stock_up("staff")
     shop.world.faults[PickParcel] = [OutcomeUnknown("timed out")] * 9
     shop.submit()
-    assert (shop.parcels(), list(shop.dead_letters())) == (["logistics"], ["o1/pick/1/1"])
+    assert (shop.parcel_warehouses(), list(shop.dead_letters())) == (["logistics"], ["o1/pick/1/1"])
     assert shop.stock("cup", "logistics").allocated == 3
 
 
@@ -99,7 +99,7 @@ def test_a_refusal_by_the_only_service_holds_the_parcel(open_shop):
     shop.stock_up("south")
     shop.world.services.behave(refused_pick_share=1)
     shop.submit()
-    assert (shop.parcels(), shop.holds()) == (["north"], ["OTHER"])
+    assert (shop.parcel_warehouses(), shop.holds()) == (["north"], ["OTHER"])
     shop.world.services.behave(refused_pick_share=0)
     shop.release()
     assert [row["key"] for row in shop.ledger("picks")] == ["o1+1:pick:2"]

@@ -5,7 +5,7 @@ from tests.kit.shop.warehouses import LOGISTICS, STAFF, SUPPLIER
 
 def test_a_lost_shipment_of_a_supplier_is_recorded_and_not_repeated(open_shop):
     shop = open_shop(LOGISTICS, SUPPLIER)
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.work()
     shop.finish_picks("supplier")
@@ -20,7 +20,7 @@ def test_a_lost_shipment_of_a_supplier_is_recorded_and_not_repeated(open_shop):
 
 def test_a_lost_pick_at_another_service_than_the_new_plan_holds_the_order(open_shop):
     shop = open_shop(LOGISTICS, SUPPLIER)
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.stock_up("logistics")  # the restore loses this delivery
     shop.work()
@@ -36,7 +36,7 @@ def test_an_order_whose_refusal_was_lost_does_not_ship_twice(open_shop):
     shop = open_shop(LOGISTICS, SUPPLIER, STAFF)
     shop.stock_up("logistics")
     shop.remote["logistics"].behave(refused_pick_share=1)
-    shop.place()
+    shop.place("o1")
     backup = shop.back_up()
     shop.work()
     shop.finish_picks("supplier")
@@ -45,5 +45,5 @@ def test_an_order_whose_refusal_was_lost_does_not_ship_twice(open_shop):
     shop.remote["logistics"].behave(refused_pick_share=0)
     shop.work()
 
-    assert (shop.parcels(), shop.view("o1").fulfillments[2].handed_over) == (["supplier"], True)
+    assert (shop.parcel_warehouses(), shop.view("o1").fulfillments[2].handed_over) == (["supplier"], True)
     assert (shop.picks("logistics"), shop.picks("supplier"), shop.amounts("captures")) == ([], ["o1+2:pick:1"], [4499])

@@ -23,7 +23,7 @@ def test_a_supplier_ships_with_its_own_label_and_without_stock(open_shop):
     assert shop.emails() == [("parcel_shipped", {"tracking": parcel.tracking, "carrier": "Northpost"})]
     assert (shop.ledger("labels"), shop.amounts("captures")) == ([], [4499])
     assert [row for row in shop.store.read_all(after=0, limit=999) if row.stream.startswith("stock-")] == []
-    shop.pass_time(days=15)
+    shop.advance(days=15)
     assert shop.view("o1").order.closed == "delivered"
 
 
@@ -42,7 +42,7 @@ def test_each_parcel_of_an_order_goes_to_its_own_warehouse_service(open_shop):
 def test_a_sku_that_the_supplier_does_not_list_is_backordered_where_stock_is_tracked(open_shop):
     shop = open_shop({**SUPPLIER, "skus": ["cup", "POT"]}, STAFF)
     shop.submit()
-    assert (shop.parcels(), shop.stock("pot", "staff").backordered) == (["supplier"], 1)
+    assert (shop.parcel_warehouses(), shop.stock("pot", "staff").backordered) == (["supplier"], 1)
 
 
 def test_an_unlisted_sku_holds_the_order_if_no_warehouse_tracks_stock(open_shop):
@@ -52,7 +52,7 @@ def test_an_unlisted_sku_holds_the_order_if_no_warehouse_tracks_stock(open_shop)
     assert "`skus`" in item.problem
     shop.configure(SUPPLIER)
     shop.release()
-    assert shop.parcels() == ["supplier"]
+    assert shop.parcel_warehouses() == ["supplier"]
 
 
 def test_a_cancellation_withdraws_the_pick_at_the_right_service(open_shop):
@@ -127,4 +127,4 @@ def test_a_store_pickup_never_goes_to_an_external_warehouse(open_shop):
     shop.stock_up("staff")
     shop.submit("o1", service=Service.PICK_UP)
     shop.submit("o2", service=Service.PICK_UP, pickup_at="supplier")
-    assert (shop.parcels("o1"), shop.holds("o2"), shop.picks("supplier")) == (["staff"], ["OTHER"], [])
+    assert (shop.parcel_warehouses("o1"), shop.holds("o2"), shop.picks("supplier")) == (["staff"], ["OTHER"], [])

@@ -14,7 +14,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from tests.kit.memory.dead_letters import MemoryDeadLetters
-from tests.kit.shop.promises import PromiseShop
+from tests.kit.shop.shop import Shop
 
 COMPLETE = {"shipping_policy": "ship-complete"}
 PICKUP = {"service": "pick-up", "pickup_at": "north"}
@@ -22,7 +22,7 @@ PICKUP = {"service": "pick-up", "pickup_at": "north"}
 
 @pytest.fixture
 def shop():
-    with closing(PromiseShop()) as opened:
+    with closing(Shop.with_promises()) as opened:
         yield opened
         assert opened.violations() == []
 

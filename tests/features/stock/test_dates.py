@@ -15,14 +15,14 @@ from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient
 from orderwright.domain.stock import StockBackordered
-from tests.kit.shop.promises import PromiseShop
+from tests.kit.shop.shop import Shop
 
 COMPLETE = {"shipping_policy": "ship-complete"}
 
 
 @pytest.fixture
 def shop():
-    with closing(PromiseShop(letters=("delayed",))) as opened:
+    with closing(Shop.with_promises(letters=("delayed",))) as opened:
         yield opened
         assert opened.violations() == []
 
@@ -145,7 +145,7 @@ def test_the_webhook_is_sent_only_when_an_order_waits_for_more_units(shop):
 
 
 def test_a_new_date_for_ten_thousand_backorders_appends_one_event_and_sends_no_email():
-    with closing(PromiseShop(letters=("delayed",))) as shop:
+    with closing(Shop.with_promises(letters=("delayed",))) as shop:
         shop.buy("first", cup=1)
         stream = "stock-north+cup"
         queue = [(stream, StockBackordered(order_id=f"q{number}", quantity=1)) for number in range(9_998)]

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from orderwright.domain.process.stock.promise_dates import Arrival, PromiseRules, Queued, Supply, next_available
-from tests.kit.examples import NOON
-from tests.kit.shop.promises import PromiseShop
+from tests.kit.orders import NOON
+from tests.kit.shop.shop import Shop
 
 
 def supply(*arrivals, unallocated=0, **queued):
@@ -39,7 +39,7 @@ def test_a_new_order_gets_the_first_delivery_that_the_waiting_orders_leave(neede
 
 @pytest.mark.parametrize(("day", "is_in_time"), [(29, True), (30, False)])
 def test_a_delivery_on_the_day_on_which_the_backorder_expires_is_too_late(day, is_in_time):
-    with closing(PromiseShop()) as shop:
+    with closing(Shop.with_promises()) as shop:
         shop.buy("o1", cup=1)
         shop.expect("po", day, cup=1)
         [promise] = shop.promises("o1")
@@ -48,7 +48,7 @@ def test_a_delivery_on_the_day_on_which_the_backorder_expires_is_too_late(day, i
 
 
 def test_units_that_are_about_to_be_allocated_have_no_date():
-    with closing(PromiseShop()) as shop:
+    with closing(Shop.with_promises()) as shop:
         shop.buy("o1", cup=1, pot=1)
         shop.expect("po", 3, pot=1)
         shop.receive("cup", 1)

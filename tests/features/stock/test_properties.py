@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.projections.queries import ReadModelQue
 from tests.kit.event_histories import store_events
 from tests.kit.plugins.seeds import run_seed
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.promises import PromiseShop
+from tests.kit.shop.shop import Shop
 
 DAYS = range(1, 5)
 COUNTRIES = {"north": "NO", "south": "DE", "west": "FR"}
@@ -52,7 +52,7 @@ def waiting_lines(shop, orders):
 def promised_and_actual(seed, *, simple):
     """Return the promised day and the day of allocation of each backordered line."""
     random = Random(seed)
-    with closing(PromiseShop(tuple(COUNTRIES)[: 1 if simple else random.randint(1, 3)])) as shop:
+    with closing(Shop.with_promises(tuple(COUNTRIES)[: 1 if simple else random.randint(1, 3)])) as shop:
         orders, deliveries = populate(shop, random, simple=simple)
         promises = dict(zip(orders, shop.promises(*orders), strict=True))
         promised = {(order, line): day for order in orders for line, day in promises[order].lines.items()}
@@ -84,7 +84,7 @@ def test_no_line_is_allocated_after_its_date():
 
 def test_the_read_model_gives_the_same_dates_as_the_events(database):
     random = Random(run_seed())
-    with closing(PromiseShop(tuple(COUNTRIES))) as shop, closing(Database(database, size=1)) as pool:
+    with closing(Shop.with_promises(tuple(COUNTRIES))) as shop, closing(Database(database, size=1)) as pool:
         orders, deliveries = populate(shop, random, simple=False)
         shop.expect("PO-last", 9, cup=99, pot=99)
         stored = 0

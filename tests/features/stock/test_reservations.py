@@ -17,11 +17,9 @@ from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.values import OrderLine
 from tests.kit.memory.dead_letters import MemoryDeadLetters
-from tests.kit.shop.custom_steps import StepShop
-from tests.kit.shop.promises import PromiseShop
-from tests.kit.shop.restorable import RestorableShop
-from tests.kit.shop.shop import step_once
-from tests.kit.shop.warehouses import LOGISTICS, STAFF, MixedShop
+from tests.kit.shop.pipeline import step_once
+from tests.kit.shop.shop import Shop
+from tests.kit.shop.warehouses import LOGISTICS, STAFF
 
 CUP = OrderLine(number=1, sku="cup", quantity=1, amount=1000)
 ALL_STEPS = frozenset(Step)
@@ -30,7 +28,7 @@ WITHOUT_ALLOCATION = ALL_STEPS - {Step.ALLOCATE}
 
 @pytest.fixture
 def shop():
-    with closing(PromiseShop()) as opened:
+    with closing(Shop.with_promises()) as opened:
         yield opened
         assert opened.violations() == []
 
@@ -53,20 +51,20 @@ def run(shop, worker, order_id):
 
 @pytest.mark.parametrize("others", [[], [{"id": "empty", "service": "manual"}]])
 def test_an_order_whose_parcel_a_warehouse_refuses_comes_first_at_the_others(others):
-    with closing(MixedShop(LOGISTICS, *others, STAFF | {"countries": ["DE"]})) as shop:
+    with closing(Shop.with_warehouses(LOGISTICS, *others, STAFF | {"countries": ["DE"]})) as shop:
         allocator = separate_worker(shop, frozenset({Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}))
         shipper = separate_worker(shop, WITHOUT_ALLOCATION)
         shop.receive("cup", 1, "logistics")
         shop.receive("cup", 1, "staff")
         shop.remote["logistics"].behave(refused_pick_share=1)
-        shop.place("older", CUP)
+        shop.place_lines("older", CUP)
         run(shop, allocator, "older")
         run(shop, shipper, "older")
-        shop.place("newer", CUP, country="DE")
+        shop.place_lines("newer", CUP, country="DE")
         run(shop, allocator, "newer")
-        assert (shop.parcels("older"), shop.parcels("newer")) == ([], ["logistics"])
+        assert (shop.parcel_warehouses("older"), shop.parcel_warehouses("newer")) == ([], ["logistics"])
         run(shop, allocator, "older")
-        assert (shop.parcels("older"), shop.violations()) == (["staff"], [])
+        assert (shop.parcel_warehouses("older"), shop.violations()) == (["staff"], [])
         shop.workers += [allocator, shipper]
 
 
@@ -85,7 +83,7 @@ def test_an_order_whose_units_a_dropshipper_lacks_comes_first_before_its_job_run
 
 
 def test_an_order_reserves_its_units_again_when_the_dead_letter_of_its_custom_step_is_retried():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.add_step(result=StepResult.done(), when=lambda order: order.country == "AT")
         shop.receive("cup", 3)
         shop.submit()
@@ -126,7 +124,7 @@ def test_a_replacement_that_a_shop_refund_holds_right_after_a_loss_passes_the_st
 
 
 def test_a_replacement_that_a_dispute_holds_right_after_a_loss_passes_the_stock_on():
-    with closing(RestorableShop(Policy(sender="person", sync_payments=True, paid_before=("pi_",)))) as shop:
+    with closing(Shop.with_backups(Policy(sender="person", sync_payments=True, paid_before=("pi_",)))) as shop:
         worker = separate_worker(shop)
         shop.receive("cup", 3)
         shop.receive("pot", 2)
@@ -136,7 +134,7 @@ def test_a_replacement_that_a_dispute_holds_right_after_a_loss_passes_the_stock_
         shop.do(c.ResolveParcel("o1", problem="damaged", resolution="replace", lines={2: 1}))
         shop.handler.execute(c.AdjustStock("north", "pot", -1, reason="broken"), actor="staff")
         shop.receive("pot", 1)
-        shop.place(
+        shop.place_lines(
             "newer", OrderLine(number=1, sku="pot", quantity=1, amount=1000), payment_token=shop.token("saved card")
         )
         run(shop, worker, "newer")

@@ -15,7 +15,7 @@ from orderwright.domain.outside import AssessRisk, AuthorizePayment
 from orderwright.domain.process.attention.hold_descriptions import hold_cause
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.fixture

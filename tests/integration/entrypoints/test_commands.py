@@ -19,7 +19,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
 
 KEY = "a" * 32

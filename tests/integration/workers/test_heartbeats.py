@@ -11,7 +11,7 @@ from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.relay import Relay
 from tests.integration.workers.running_role import running
 from tests.kit.intake_fakes import FakeDeadLetters
-from tests.kit.shop.shop import Shop
+from tests.kit.shop.pipeline import InProcessPipeline
 from tests.kit.waiting import await_that
 
 
@@ -45,13 +45,13 @@ class FakeConsumer:
         return True
 
 
-def test_worker_is_ready_while_lease_is_valid(shop: Shop[Any, Any]) -> None:
+def test_worker_is_ready_while_lease_is_valid(shop: InProcessPipeline[Any, Any]) -> None:
     with running(lambda heartbeat: shop.worker(heartbeat=heartbeat)) as recorded:
         await_that(lambda: recorded.last() is True)
     assert recorded.last() is False
 
 
-def test_worker_without_database_is_alive_but_not_ready(shop: Shop[Any, Any]) -> None:
+def test_worker_without_database_is_alive_but_not_ready(shop: InProcessPipeline[Any, Any]) -> None:
     with running(lambda heartbeat: shop.worker(store=UnavailableStore(), heartbeat=heartbeat)) as recorded:
         await_that(lambda: len(recorded.beats) >= 2)
     assert not any(reached for reached, _ in recorded.beats)

@@ -10,13 +10,13 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.process import stock_stream
 from orderwright.domain.values import Money
 from tests.kit.corpus import document
-from tests.kit.examples import NOON
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.orders import NOON
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 SMALL = MAX_LINES // 10
 
 
-def receive_stock(shop: PostgresShop, sku_count: int) -> None:
+def receive_stock(shop: PostgresPipeline, sku_count: int) -> None:
     """Receive five units of each SKU."""
     received = stocks.StockReceived(quantity=5, delivery="truck", at=NOON)
     streams = [stock_stream("north", f"ART-{number:05}") for number in range(sku_count)]
@@ -30,7 +30,7 @@ def receive_stock(shop: PostgresShop, sku_count: int) -> None:
         shop.store.append(requests[start : start + 500])
 
 
-def cpu_seconds(shop: PostgresShop, order_id: str, lines: int) -> float:
+def cpu_seconds(shop: PostgresPipeline, order_id: str, lines: int) -> float:
     """Return the CPU time from parsing an order to closing it."""
     parts = [
         {"sku": f"ART-{number:05}", "name": f"Article {number}", "quantity": 1, "amount": 100}
@@ -44,7 +44,7 @@ def cpu_seconds(shop: PostgresShop, order_id: str, lines: int) -> float:
     return process_time() - began
 
 
-def test_the_largest_order_is_planned_shipped_and_paid(shop: PostgresShop) -> None:
+def test_the_largest_order_is_planned_shipped_and_paid(shop: PostgresPipeline) -> None:
     receive_stock(shop, MAX_LINES)
     shop.worker()
     cpu_seconds(shop, "first", SMALL)

@@ -28,14 +28,14 @@ from tests.kit.deployment.load import RARE, SKUS, History
 from tests.kit.deployment.observer import Observer
 from tests.kit.deployment.operator import Operator
 from tests.kit.deployment.processes import STOP_TIMEOUT_S, CommandLine, Role, environment_of
-from tests.kit.faults.fork_server import fork_server
 from tests.kit.faults.postgres import Cluster
 from tests.kit.faults.proxy import Proxy
+from tests.kit.fork_server import fork_server
 from tests.kit.servers.easypost import FakeEasyPost
 from tests.kit.waiting import await_that
 
 if TYPE_CHECKING:
-    from tests.kit.faults.fork_server import Child
+    from tests.kit.fork_server import Child
 
 FAILPOINT_LOG = "failpoints.log"
 WAREHOUSES = ("EAST", "WEST")

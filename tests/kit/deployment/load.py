@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from tests.kit.deployment.processes import CommandLine
+from tests.kit.orders import BOSTON, order_document
 
 SKUS = ("TEA", "CUP")
 RARE = "RARE"
@@ -30,17 +31,16 @@ def _order(order_id: str, chance: Random) -> Order:
     skus = chance.sample([*SKUS, RARE], k=chance.choice((1, 1, 2, 3)))
     lines = [_line(sku, chance) for sku in skus]
     shipping = chance.choice((0, 490, 1290)) if any(line["amount"] for line in lines) else 490
-    return {
-        "order_id": order_id,
-        "customer_id": f"CUSTOMER-{chance.randrange(500)}",  # long enough not to occur in ciphertext by chance
-        "currency": chance.choice(("EUR", "USD", "JPY")),
-        "lines": lines,
-        "shipping": shipping,
-        "total": sum(line["amount"] for line in lines) + shipping,
-        "ship_to": {"name": "Ada Byron", "street": "Main St 1", "city": "Boston", "country": chance.choice(COUNTRIES)},
-        "payment": {"token": "tok_1"},
-        "shipping_policy": chance.choice(POLICIES),
-    }
+    return order_document(
+        order_id,
+        *lines,
+        shipping=shipping,
+        customer_id=f"CUSTOMER-{chance.randrange(500)}",  # long enough not to occur in ciphertext by chance
+        currency=chance.choice(("EUR", "USD", "JPY")),
+        ship_to=BOSTON | {"country": chance.choice(COUNTRIES)},
+        token="tok_1",
+        shipping_policy=chance.choice(POLICIES),
+    )
 
 
 def _line(sku: str, chance: Random) -> dict[str, Any]:

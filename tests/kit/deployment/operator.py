@@ -6,7 +6,7 @@ from itertools import count
 
 from tests.kit.deployment.observer import Observer
 from tests.kit.deployment.processes import CommandLine
-from tests.kit.faults.fork_server import Child
+from tests.kit.fork_server import Child
 
 CONCURRENCY = 4
 HOLDS_BEFORE_CANCEL = 3

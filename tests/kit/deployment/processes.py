@@ -13,7 +13,7 @@ from pathlib import Path
 from time import monotonic
 from uuid import uuid4
 
-from tests.kit.faults.fork_server import Child, fork_server
+from tests.kit.fork_server import Child, fork_server
 from tests.kit.paths import ROOT
 from tests.kit.program import ProcessResult
 

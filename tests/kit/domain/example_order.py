@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, stock_stream
 from tests.kit.domain.simulation import START, Pipeline
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 CUPS_NORTH, CUPS_SOUTH, POTS_NORTH = (
     stock_stream(*place) for place in (("north", "cup"), ("south", "cup"), ("north", "pot"))

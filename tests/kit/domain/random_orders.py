@@ -10,7 +10,7 @@ from orderwright.domain import order as orders
 from orderwright.domain.process import fulfillment_id, mark_shipped, stock_stream
 from orderwright.domain.values import Money, OrderLine
 from tests.kit.domain.simulation import SKUS, WAREHOUSES, Pipeline
-from tests.kit.examples import ADA
+from tests.kit.orders import an_order
 
 STREAMS = [stock_stream(warehouse.id, sku) for warehouse in WAREHOUSES for sku in SKUS]
 
@@ -22,18 +22,13 @@ def new_order(
         OrderLine(number=place, sku=sku, quantity=quantity, amount=amount)
         for place, (sku, quantity, amount) in enumerate(lines, start=1)
     )
-    total = sum(line.amount for line in placed) + shipping
-    return orders.OrderPlaced(
+    return an_order(
+        *placed,
         order_id=f"o{number}",
-        customer="c1",
-        person=ADA,
-        country=country,
-        lines=placed,
-        shipping=Money(amount=shipping, currency="EUR"),
-        total=Money(amount=total, currency="EUR"),
-        payment_token="tok",
+        shipping=shipping,
         policy=policy,
         content_hash=f"h{number}",
+        country=country,
         placed_at=at,
     )
 

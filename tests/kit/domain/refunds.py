@@ -6,7 +6,7 @@ from orderwright.domain import outside
 from orderwright.domain.process import OrderView, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.payments import refunds
-from tests.kit.examples import CUPS, LATER, NOON, POT, assigned, units
+from tests.kit.orders import CUPS, LATER, NOON, POT, assigned, units
 from tests.kit.views import authorized, captured, handed_over, planned, view_after
 
 PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units(POT)))), 4499)

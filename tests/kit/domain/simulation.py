@@ -25,7 +25,7 @@ from orderwright.domain.process.stock import stock_losses
 from orderwright.domain.values import Units
 from tests.kit.domain.fake_services import WITHOUT_INTENT, FakeServices
 from tests.kit.domain.invariants import check_change, check_order, check_stock
-from tests.kit.examples import example_personal_data
+from tests.kit.orders import example_personal_data
 
 START = datetime(2026, 5, 1, tzinfo=UTC)
 WAREHOUSES = (Warehouse(id="north", countries=("NO", "SE")), Warehouse(id="south", countries=("IT",)))

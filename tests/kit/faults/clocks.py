@@ -15,6 +15,7 @@ from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from tests.kit.waiting import await_that
 
 CLOCK_ENV = "TEST_CLOCK"
+SKEW_ENV = "TEST_CLOCK_SKEW_S"
 POLL_INTERVAL_S = 0.02
 LIBRARIES = (
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
@@ -46,6 +47,12 @@ class Clock:
             return float(self._ack_file.read_text(encoding="ascii"))
         except (OSError, ValueError):
             return 0.0
+
+
+def skew_time(skew_s: float) -> None:
+    """Add a fixed offset to this process's `time.time()`. Unlike `follow`, this applies from the first call."""
+    true_time = time.time
+    time.time = lambda: true_time() + skew_s
 
 
 def follow(file: Path) -> None:

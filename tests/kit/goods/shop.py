@@ -1,24 +1,20 @@
 """The pipeline of the physical model: three warehouses, a bundle, custom steps and the EasyPost tracker."""
 
 from collections import defaultdict
-from dataclasses import replace
 from datetime import timedelta
 from random import Random
 
 from msgspec import structs
 
 from orderwright import StepResult
-from orderwright.application.bundles.catalog import BundleCatalog
-from orderwright.application.intake.accept import Intake
 from orderwright.domain import stock as stocks
 from orderwright.domain.fulfillment import UnitsRenumbered
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.streams import fulfillment_number, is_stock_stream, order_id_of, warehouse_and_sku
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from orderwright.models import BundleComponent
 from tests.kit.goods.purchase import BUNDLES
-from tests.kit.shop.custom_steps import StepShop
+from tests.kit.shop.shop import STAFF_SHIP, Shop
 
 WAREHOUSES = ("north", "south", "west")
 POLL_INTERVAL = timedelta(minutes=10)
@@ -52,26 +48,21 @@ class Carrier:
         return structs.replace(status, poll_after=POLL_INTERVAL)
 
 
-class GoodsShop(StepShop):
+class GoodsShop(Shop):
     """The model reads the state after every command, so `view` and `stock` fold only the new events."""
 
     def __init__(self, seed):
-        super().__init__()
+        super().__init__(structs.replace(STAFF_SHIP, has_custom_steps=True), WAREHOUSES)
         random = Random(seed)
         self._position = 0
         self._views = {}
         self.renumberings = []
         self._stock = defaultdict(stocks.Stock)
-        self.handler = replace(self.handler, warehouses=WAREHOUSES)
-        self.close()
-        self.workers.clear()
-        self.worker(lease=timedelta(days=9999), warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
-        self.intake = Intake(self.store, self.send_wakeups, self.policy, key_store=self.world.key_store)
         recipes = {
             name: [BundleComponent(sku=sku, quantity=quantity) for sku, quantity in parts.items()]
             for name, parts in BUNDLES.items()
         }
-        BundleCatalog(self.store, WAREHOUSES).set(recipes, actor="staff")
+        self.catalog.set(recipes, actor="staff")
 
         def run_step():
             return StepResult.pending() if random.random() < 0.15 else StepResult.done()

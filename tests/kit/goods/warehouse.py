@@ -19,7 +19,6 @@ from random import Random
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
-from orderwright.application.submission import OrderSubmission
 from orderwright.domain import outside
 from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
@@ -33,6 +32,7 @@ from tests.kit.goods.advice import Desk
 from tests.kit.goods.backorders import Backorders
 from tests.kit.goods.purchase import DOWNLOAD, SHIPPING, SKUS, Edit, Line, Purchase, by_sku, ordered
 from tests.kit.goods.shop import POLL_INTERVAL, WAREHOUSES, Carrier, GoodsShop
+from tests.kit.orders import as_submission, order_document
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 
 STEPS = 60
@@ -170,20 +170,16 @@ class Warehouse:
         lines = [self._new_line(self.random.choice(PRODUCTS)) for _ in range(self.random.randint(1, 3))]
         purchase = Purchase(order_id, policy, dict(enumerate(lines, 1)))
         purchase.approved = sum(line.amount for line in lines) + SHIPPING
-        document = {
-            "order_id": order_id,
-            "customer_id": "c1",
-            "currency": "EUR",
-            "lines": [vars(line) | {"digital": line.sku == DOWNLOAD} for line in lines],
-            "shipping": SHIPPING,
-            "total": purchase.approved,
-            "shipping_policy": policy.value,
-            "ship_to": {"name": "Test Customer", "street": "1 Test Street", "city": "Oslo", "country": "NO"},
-            "payment": {"token": "tok"},
-        }
+        document = order_document(
+            order_id,
+            *(vars(line) | {"digital": line.sku == DOWNLOAD} for line in lines),
+            shipping=SHIPPING,
+            shipping_policy=policy.value,
+            ship_to={"name": "Test Customer", "street": "1 Test Street", "city": "Oslo", "country": "NO"},
+        )
         self.log.append(f"submit {order_id} {policy} {lines}")
         self.purchases[order_id] = purchase
-        self.shop.intake.accept([OrderSubmission.model_validate(document, strict=False)])
+        self.shop.intake.accept([as_submission(document)])
         self.work()
         return True
 

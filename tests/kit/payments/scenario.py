@@ -34,12 +34,12 @@ from orderwright.infrastructure.simulator.stripe.request_handler import RequestH
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 from tests.kit.clerk import Clerk, Facts
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle
 from tests.kit.payments.storage import ORDER, Bindings, Inbox
 from tests.kit.servers.stripe import MULTICAPTURE, InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.shop import Shop, order_placed_request, step_once
+from tests.kit.shop.pipeline import InProcessPipeline, order_placed_request, step_once
 
 DAY = 24 * 60
 EVENT_RETENTION = timedelta(days=29)
@@ -79,7 +79,7 @@ class Scenario:
         self.account.behave(unlink_reviews="unlink_reviews" in options)
         payments = self.account.gateway(WORKER_KEY, self.bindings)
         gateways = replace(StatelessServices().gateways(), payments=payments)
-        self.shop = shop = Shop(self.store, gateways)
+        self.shop = shop = InProcessPipeline(self.store, gateways)
         sender = "carrier" if "carrier" in options else "person"
         shop.policy = Policy(sync_payments=True, paid_before=("pi_", "cs_"), sender=sender)
         shop.handler = replace(shop.handler, policy=shop.policy)

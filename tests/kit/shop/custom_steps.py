@@ -1,47 +1,40 @@
-"""The in-memory pipeline of `tests.kit.shop.returns`, with custom steps whose calls are recorded."""
+"""The part of `Shop` that adds custom steps and records their calls."""
 
 from collections import defaultdict
 from dataclasses import replace
-from datetime import timedelta
 
 from orderwright import CustomStep, StepResult
+from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
-from orderwright.domain.process import Policy, is_stuck
-from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.domain.process import is_stuck
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
-from tests.kit.shop.returns import WAREHOUSES, ReturnsShop
 
 
-class StepShop(ReturnsShop):
-    def __init__(self):
-        super().__init__()
-        self.policy = Policy(sender="person", has_custom_steps=True)
-        self.handler = replace(self.handler, policy=self.policy)
-        self.close()
-        self.workers.clear()
-        self.worker(lease=timedelta(days=9999), warehouses=tuple(Warehouse(id=name) for name in WAREHOUSES))
-        self.steps, self.calls, self.orders = {}, [], {}
+class CustomSteps:
+    """`calls` lists each call's action and key. `orders` holds the order of the last `run` and of the last `undo`."""
+
+    def _connect_custom_steps(self):
+        self.steps = {}
+        self.calls = []
+        self.orders = {}
         self.replies = defaultdict(list)
-        gateways = replace(self.world.services.gateways(), custom_steps=CustomStepCaller(self.steps))
-        self.world._outside = DecryptingGateway(gateways, self.world.key_store)
+        self.use(replace(self.router, custom_steps=CustomStepCaller(self.steps)))
 
     def add_step(self, name="erp", before="allocate", result=None, **options):
         """Add a step that returns or raises the entries of `replies["run"]`, and then returns `result`."""
         functions = {"run": self._function("run", result or StepResult.pending()), "undo": self._function("undo", None)}
         self.steps[name] = CustomStep(name, before=before, **functions | options)
 
-    def advance(self, **duration):
-        self.store.clock.advance(timedelta(**duration))
-        self.work()
-
     def statuses(self, order_id="o1"):
         view = self.view(order_id)
         assert not is_stuck(view, self.policy)
         return [step.status for step in order_steps(view)]
 
-    def dead_letters(self):
-        return [job.last_error for job in self.store.runs() if job.state == "dead"]
+    def waiting(self, order_id="o1"):
+        return [step.name for step in order_steps(self.view(order_id)) if step.status == "waiting"]
+
+    def complete(self, name="erp", order_id="o1", **options):
+        self.do(c.CompleteStep(order_id, name=name, **options))
 
     def _function(self, action, default):
         def call(order, key):

@@ -1,10 +1,10 @@
 """Place orders whose steps fail until they are dead letters."""
 
 from orderwright.domain import outside
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 
-def create_dead_letters(shop: PostgresShop, kind: type[outside.Request], error: Exception, *orders: str) -> None:
+def create_dead_letters(shop: PostgresPipeline, kind: type[outside.Request], error: Exception, *orders: str) -> None:
     """Place the orders and fail one step of each until it is dead-lettered."""
     shop.receive("cup")
     shop.receive("pot")

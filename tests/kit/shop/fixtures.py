@@ -5,12 +5,12 @@ from collections.abc import Iterator
 import pytest
 
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import PostgresShop, RecordingGateway, Shop
+from tests.kit.shop.pipeline import InProcessPipeline, PostgresPipeline, RecordingGateway
 
 
 @pytest.fixture
-def shop(database: str) -> Iterator[PostgresShop]:
-    shop = Shop(FaultyPostgres(database), RecordingGateway())
+def shop(database: str) -> Iterator[PostgresPipeline]:
+    shop = InProcessPipeline(FaultyPostgres(database), RecordingGateway())
     yield shop
     shop.close()
     shop.store.close()

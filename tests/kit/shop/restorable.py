@@ -1,16 +1,12 @@
-"""A single-threaded pipeline in memory whose store can be backed up and restored, while the providers keep their state.
-
-Its order `o1` has 3 cups (EUR 10), a pot (EUR 30) and shipping (EUR 4.99).
-"""
+"""The part of `Shop` that backs up and restores its store while the providers keep their state, and the fake Stripe."""
 
 from collections import Counter
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import orjson
 from msgspec import structs
 
-from orderwright import commands as c
 from orderwright.application.engine.job_queue_repair import rebuild_job_queue
 from orderwright.application.ports.store import AppendRequest
 from orderwright.application.reconcile.payments import PaymentReconciler
@@ -19,19 +15,13 @@ from orderwright.application.recovery.orders import OrderRecovery
 from orderwright.domain.outside import ListedCall
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.restore import Restore
-from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways import responses
-from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.lost_calls import LabelHistory, PaymentHistory, services_without_history
 from orderwright.infrastructure.simulator import transaction_list
-from orderwright.infrastructure.simulator.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
-from tests.kit.examples import an_order
 from tests.kit.payments.storage import Bindings
 from tests.kit.servers.stripe import InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.returns import ReturnsShop
-from tests.kit.shop.shop import WAREHOUSES, RecordingGateway, Shop, order_placed_request
 
 KEYS_EXPIRED = timedelta(days=2)
 STRIPE = Policy(sync_payments=True, paid_before=("pi_", "cs_"))
@@ -40,21 +30,14 @@ FOREVER_S = 10**7
 _CONTROLS = {"Authorized": "payment", "LabelPurchased": "carrier", "PickAccepted": "warehouse"}
 
 
-class RestorableShop(ReturnsShop):
-    """By default, the simulator's keys expire after a day, but its lookups and its ledger do not."""
+class Backups:
+    """Without `has_ledger`, the simulated gateway cannot list its operations."""
 
-    warehouses = WAREHOUSES
+    has_ledger = True
 
-    def __init__(self, policy=None, *, has_ledger=True, **behavior):
-        Shop.__init__(self, FaultyMemory(), RecordingGateway())
-        self.clock, self.has_ledger, self.policy = self.store.clock, has_ledger, policy or Policy()
-        self.clock.now = datetime.now(UTC)
-        self.world.services = InProcessServices(Behavior(**{"inquiry_ttl_s": FOREVER_S, **behavior}), clock=self.clock)
-        self.use(self.world.services.gateways())
-        if self.policy.paid_before:
-            self.stripe = InProcessAccount(RequestHandler(lambda: self.clock().timestamp()))
-            self.use(replace(self.router, payments=self.stripe.gateway(bindings=Bindings())))
-        self._start()
+    def _connect_stripe(self):
+        self.stripe = InProcessAccount(RequestHandler(lambda: self.clock().timestamp()))
+        self.use(replace(self.router, payments=self.stripe.gateway(bindings=Bindings())))
 
     def token(self, kind, amount=4499, **fields):
         """Return a Stripe token for a "saved card", an authorized "checkout" or a "prepaid" one."""
@@ -68,26 +51,6 @@ class RestorableShop(ReturnsShop):
         """Return the amount received per payment, and the amount of each refund."""
         intents, refunds = self.stripe.all("payment_intent"), self.stripe.all("refund")
         return [intent["amount_received"] for intent in intents], [refund["amount"] for refund in refunds]
-
-    def use(self, router, links=None):
-        self.router, self.world._outside = router, DecryptingGateway(router, self.world.key_store, links=links)
-
-    def _start(self):
-        self.close()
-        self.workers.clear()
-        self.handler = replace(
-            self.handler,
-            store=self.store,
-            policy=self.policy,
-            warehouses=[item.id for item in self.warehouses],
-            key_store=self.world.key_store,
-        )
-        self.worker(lease=timedelta(days=9999), warehouses=self.warehouses)
-
-    def place(self, order_id="o1", *lines, **changes):
-        """Accept an order without processing it."""
-        placed = structs.replace(an_order(*lines, order_id=order_id), **changes)
-        self.store.append([order_placed_request(placed, self.store, self.policy)])
 
     def back_up(self):
         return self.store.head(), self.clock.now
@@ -120,7 +83,7 @@ class RestorableShop(ReturnsShop):
         controls = {_CONTROLS[name]: event.key for name, event in named if name in _CONTROLS}
         self.store.restore = Restore(at=self.clock.now, since=since, controls=controls)
         self.clock.advance(timedelta(seconds=1))
-        self._start()
+        self.restart()
 
     def recover(self, *, dry_run=False, erased=()):
         """Do what `orderwright recover` does with the orders. Return (result, detail) by order ID."""
@@ -134,9 +97,6 @@ class RestorableShop(ReturnsShop):
         outcomes = {item.order_id: (item.result, item.detail) for item in recovery.check_orders(restore, erased)}
         self.clock.advance(timedelta(seconds=1))
         return outcomes
-
-    def release(self, order_id="o1"):
-        self.do(c.ReleaseOrder(order_id))
 
     # --- the port `Providers` ---
 
@@ -183,9 +143,3 @@ class RestorableShop(ReturnsShop):
         """Return what `orderwright reconcile` would list."""
         payments = PaymentReconciler(self.store, [list(self._statement())]).compare()
         return [f"{item.kind}: {item.subject}" for item in (*payments, *reconcile_stock(self.store))]
-
-    def holds(self, order_id="o1"):
-        return [str(reason) for reason in self.view(order_id).order.holds]
-
-    def dead_letters(self):
-        return {str(job.key): job.last_error for job in self.store.runs() if job.state == "dead"}

@@ -1,263 +1,240 @@
-"""An in-process pipeline for tests, with a fault-injecting store and a gateway that records its calls.
+"""`Shop`: the whole pipeline in memory and in one thread, for a test of any feature.
 
-Nothing here sleeps. `drive` steps the relay and worker loops until a condition holds, so a test controls what happens
-between iterations. `running_workers` runs workers in threads, as in production.
+    with closing(Shop()) as shop:
+        shop.fill(cup=3, pot=1)
+        shop.submit()  # the order `o1`: 3 cups (EUR 10), a pot (EUR 30) and shipping (EUR 4.99)
+        shop.do(CancelOrder("o1", lines={1: 1}))
+        shop.ship()
+        assert shop.violations() == []
+
+Each action runs the worker until no job is due. Time passes only when the worker runs or the test calls `advance`. The
+methods for one subject are in the base class of that name.
 """
 
-import threading
-import time
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
-from datetime import timedelta
-from typing import Any, Generic, TypeVar
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
 
-from msgspec.structs import replace
+from msgspec import structs
 
-from orderwright.application.breakers.worker_interfaces import Breakers, Grants
-from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.engine.batch_processor import BatchProcessor
-from orderwright.application.engine.retry import RetryPolicy
-from orderwright.application.ports.store import AppendRequest, EventStore, Meta
-from orderwright.application.stock.commands import ReceiveStock
-from orderwright.domain import process as processes
-from orderwright.domain import stock as stocks
-from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
-from orderwright.domain.outside import Answer, Request
-from orderwright.domain.personal import NoteEncryptor
-from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.core.jobs import JobRow
+from orderwright import commands as c
+from orderwright.application.bundles.catalog import BundleCatalog
+from orderwright.application.intake.accept import Intake
+from orderwright.application.projections import stock_levels
+from orderwright.application.projections.envelope import from_recorded
+from orderwright.domain.outside import NotifyCustomer, Refused
+from orderwright.domain.process import Policy
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.values import OrderLine
+from orderwright.domain.streams import is_stock_stream
+from orderwright.domain.values import by_line
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
-from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.workers.relay.relay import Relay
-from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
-from orderwright.workers.step_worker.mailbox import WakeUp
-from orderwright.workers.step_worker.settings import WorkerSettings
-from orderwright.workers.step_worker.worker import StepWorker
-from tests.kit.examples import an_order
-from tests.kit.memory.customer_keys import MemoryPersonKeys
-from tests.kit.shop.faulty_stores import STORE_TIMEOUT_S, FaultyMemory, FaultyPostgres
+from orderwright.infrastructure.simulator.settings import Behavior
+from tests.kit.orders import an_order
+from tests.kit.shop.bundles import Bundles, submission
+from tests.kit.shop.checks import Checks
+from tests.kit.shop.custom_steps import CustomSteps
+from tests.kit.shop.faulty_stores import FaultyMemory
+from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, order_placed_request, step_once
+from tests.kit.shop.promises import Promises
+from tests.kit.shop.restorable import FOREVER_S, Backups
+from tests.kit.shop.warehouses import NEVER_MS, Warehouses
 
-S = TypeVar("S", FaultyPostgres, FaultyMemory)
-W = TypeVar("W", bound="RecordingGateway")
-AnyStore = FaultyPostgres | FaultyMemory
-WAREHOUSES = (Warehouse(id="north"),)
-FAST_RETRIES = RetryPolicy(attempts=3, base_s=0.001, cap_s=0.001)
-
-
-class RecordingGateway:
-    """Record calls and forward them to the simulator, after raising any `faults` queued for the request type."""
-
-    def __init__(self) -> None:
-        self.services = InProcessServices()
-        self.calls: list[tuple[Request, bool]] = []
-        self.faults: dict[type[Request], list[Exception]] = defaultdict(list)
-        self.after_call: dict[type[Request], Callable[[], object]] = {}
-        self.key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-        self._outside = DecryptingGateway(self.services.gateways(), self.key_store)
-
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **options: Any) -> Answer:
-        self.calls.append((request, inquire_first))
-        if self.faults[type(request)]:
-            raise self.faults[type(request)].pop(0)
-        response = self._outside.call(request, inquire_first=inquire_first, act=act, **options)
-        self.after_call.pop(type(request), lambda: None)()
-        return response
-
-    def captures(self) -> dict[str, int]:
-        """Count the captures per parcel."""
-        count: dict[str, int] = defaultdict(int)
-        for (key,) in self.services.simulator.ledger.sql("SELECT key FROM captures"):
-            count[key.partition(":")[0]] += 1
-        return dict(count)
-
-    def requests(self, kind: type[Request]) -> list[tuple[Request, bool]]:
-        return [(request, inquired) for request, inquired in self.calls if isinstance(request, kind)]
+WAREHOUSES = ("north", "south")
+STAFF_SHIP = Policy(sender="person")
+"""Staff ship the parcels with an untracked carrier, so a test decides when and whether they arrive."""
 
 
-class Shop(Generic[S, W]):
-    """A store, a gateway, a relay, a command handler and any number of workers."""
+class Shop(
+    Backups, Bundles, Checks, CustomSteps, Promises, Warehouses, InProcessPipeline[FaultyMemory, RecordingGateway]
+):
+    """A shop with one worker. The `with_` methods build common setups, and every shop has the methods of all subjects.
 
-    def __init__(self, store: S, world: W) -> None:
-        self.store: S = store
-        self.world = world
-        self.policy = Policy()
-        self.workers: list[StepWorker] = []
-        self.settled: list[str] = []
-        self.relay = Relay(self.store, self.send_wakeups, lambda _step: None)
-        self.handler = CommandHandler(store=self.store, send_wakeups=self.send_wakeups, policy=self.policy)
-
-    def send_wakeups(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """Send wake-ups for the (step, order ID) pairs to every worker."""
-        orders = [order_id for _, order_id in pairs]
-        if orders:
-            for worker in self.workers:
-                self.wake(worker, *orders)
-
-    def wake(self, worker: StepWorker, *orders: str) -> None:
-        worker.mailbox.put(WakeUp(orders, lambda: self.settled.extend(orders)))
-
-    def worker(
-        self,
-        *,
-        store: Any = None,
-        breakers: Breakers | None = None,
-        grants: Grants | None = None,
-        wakeups: WakeUpSource | None = None,
-        heartbeat: HeartbeatPort | None = None,
-        encrypt_note: NoteEncryptor | None = None,
-        **settings: Any,
-    ) -> StepWorker:
-        values: dict[str, Any] = {
-            "name": f"w{len(self.workers)}",
-            "threads": 0,
-            "retry": FAST_RETRIES,
-            "policy": self.policy,
-        }
-        values |= {"warehouses": WAREHOUSES, "grace": timedelta(seconds=10), **settings}
-        worker_settings = WorkerSettings(**values)
-        worker = StepWorker(
-            store or self.store,
-            self.world,
-            self.send_wakeups,
-            worker_settings,
-            breakers=breakers,
-            grants=grants,
-            wakeups=wakeups,
-            heartbeat=heartbeat,
-            encrypt_note=encrypt_note,
-        )
-        self.workers.append(worker)
-        return worker
-
-    def receive(self, sku: str = "cup", quantity: int = 1_000, warehouse: str = "north", command: str = "") -> None:
-        delivery = command or f"d{time.monotonic_ns()}"
-        self.handler.execute(ReceiveStock(warehouse, decode_id(sku), quantity, delivery=delivery), actor="test")
-
-    def place(self, *order_ids: str, **changes: Any) -> None:
-        """Store new orders without sending wake-ups."""
-        self.store.append(
-            [
-                order_placed_request(an_order(order_id=order_id, **changes), self.store, self.policy)
-                for order_id in order_ids
-            ]
-        )
-
-    def place_lines(self, order_id: str, *lines: OrderLine, **changes: Any) -> None:
-        self.store.append(
-            [order_placed_request(an_order(*lines, order_id=order_id, **changes), self.store, self.policy)]
-        )
-
-    def view(self, order_id: str) -> OrderView:
-        return BatchProcessor(self.store, self.policy, ()).reload_many([order_id])[order_id].view
-
-    def stock(self, sku: str = "cup", warehouse: str = "north") -> stocks.Stock:
-        events = self.store.read({processes.stock_stream(warehouse, sku): 0})
-        return stocks.fold([recorded.event for recorded in events])
-
-    def event_types(self, order_id: str) -> list[str]:
-        """Return the type names of the order's events."""
-        return [type(recorded.event).__name__ for recorded in self.store.read_orders([order_id])]
-
-    def closed(self, *order_ids: str) -> bool:
-        return all(self.view(order_id).order.closed for order_id in order_ids)
-
-    def is_idle(self) -> bool:
-        """Return whether the job queue is empty."""
-        return not self.store.runs()
-
-    def untracked_runs(self, worker: StepWorker) -> list[JobRow]:
-        """Return the runs that the job queue assigns to the worker but the worker is not tracking."""
-        tracked = {(run.key, run.epoch) for run in worker.loop.in_flight.held.values()}
-        owned = [row for row in self.store.runs() if row.holder == worker.lease.current.id]
-        return [row for row in owned if (row.key, row.epoch) not in tracked]
-
-    def close(self) -> None:
-        for worker in self.workers:
-            worker.lease.stop()
-            worker.calls.close()
-
-
-PostgresShop = Shop[FaultyPostgres, RecordingGateway]
-
-
-def expedite_runs(shop: PostgresShop) -> None:
-    """Make all queued runs due one hour earlier. Leases are not affected."""
-    shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'")
-
-
-def new_order_request(order_id: str, store: EventStore) -> AppendRequest:
-    """Build the append request that places a new order."""
-    return order_placed_request(an_order(order_id=order_id), store, Policy())
-
-
-def order_placed_request(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRequest:
-    placed = replace(placed, placed_at=store.now())
-    stream = processes.order_stream(placed.order_id)
-    view = processes.extend(OrderView(order_id=placed.order_id), stream, [placed])
-    return AppendRequest(
-        lock=placed.order_id,
-        expected={stream: 0},
-        events=[(stream, placed)],
-        meta=Meta(command_id=f"place:{placed.order_id}"),
-        new_jobs=list(processes.react(view, policy)),
-    )
-
-
-def step_once(worker: StepWorker) -> None:
-    """Run one iteration of the worker loop."""
-    with suppress(StoreUnavailable):
-        worker._apply_settings()
-        worker.loop.run_once(timeout_s=0.0)
-
-
-def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker, wake_ready_jobs: bool = False) -> None:
-    """Step the relay and the workers until the condition holds.
-
-    With `wake_ready_jobs`, first send wake-ups for all ready jobs. Otherwise the relay sends them after a few seconds.
+    The policy switches features on: `has_custom_steps` allows `add_step`, and `paid_before` selects the fake Stripe.
+    A warehouse is a `Warehouse` or its ID. With a `behavior`, the simulated services follow the shop's clock, which
+    then starts at the real time.
     """
-    if wake_ready_jobs and not shop.store.faults.down:
-        shop.send_wakeups([(run.key.step, run.key.order_id) for run in shop.store.runs() if run.state == "ready"])
-    should_continue = loop_until(until)
-    while should_continue():
-        if not shop.store.faults.down:
-            shop.relay.poll()
-        for worker in workers or shop.workers:
-            step_once(worker)
 
+    def __init__(self, policy=STAFF_SHIP, warehouses=WAREHOUSES, *, behavior=None):
+        super().__init__(FaultyMemory(), RecordingGateway())
+        self.policy = policy
+        self.warehouses = tuple(Warehouse(id=item) if isinstance(item, str) else item for item in warehouses)
+        self.clock = self.store.clock
+        self.remote = {}
+        self.slow = set()
+        self.random = None
+        self.max_rounds = 200
+        if behavior:
+            self.clock.now = datetime.now(UTC)
+            self.world.services = InProcessServices(behavior, clock=self.clock)
+        self.start = self.store.now().date()
+        self.use(self.world.services.gateways())
+        if policy.paid_before:
+            self._connect_stripe()
+        if policy.has_custom_steps:
+            self._connect_custom_steps()
+        self.restart()
 
-def loop_until(condition: Callable[[], bool]) -> Callable[[], bool]:
-    """Return a `while` predicate that is true until `condition` holds, and fails the test on timeout."""
-    deadline = time.monotonic() + STORE_TIMEOUT_S
+    # --- common setups ---
 
-    def should_continue() -> bool:
-        if condition():
-            return False
-        assert time.monotonic() < deadline, "timed out waiting for the condition"
-        return True
+    @classmethod
+    def with_bundle(cls):
+        """Return a shop that sells the bundle `set`."""
+        shop = cls()
+        shop.define_tea_set()
+        return shop
 
-    return should_continue
+    @classmethod
+    def with_custom_steps(cls):
+        return cls(structs.replace(STAFF_SHIP, has_custom_steps=True))
 
+    @classmethod
+    def with_promises(cls, warehouses=WAREHOUSES, letters=()):
+        """Return a shop with the bundle `set`, whose orders to Germany and France prefer `south` and `west`."""
+        countries = {"south": ("DE",), "west": ("FR",)}
+        configured = [Warehouse(id=name, countries=countries.get(name, ())) for name in warehouses]
+        shop = cls(structs.replace(STAFF_SHIP, letters=letters), configured)
+        shop.max_rounds = 500
+        shop.define_tea_set()
+        return shop
 
-@contextmanager
-def running_workers(*workers: StepWorker) -> Iterator[list[bool]]:
-    """Run the workers in threads and stop them on exit. The yielded list records whether each drained in time."""
-    drained: list[bool] = []
-    threads = [threading.Thread(target=lambda w=worker: drained.append(w.run()), daemon=True) for worker in workers]
-    for thread in threads:
-        thread.start()
-    try:
-        yield drained
-    finally:
-        for worker in workers:
-            worker.stop()
-        for thread in threads:
-            thread.join(STORE_TIMEOUT_S)
-    assert len(drained) == len(workers), "a worker did not stop, or raised an error"
+    @classmethod
+    def with_backups(cls, policy=None, *, has_ledger=True, **behavior):
+        """Return a shop with one warehouse. The simulator's keys expire after a day, but its lookups and ledger do not."""
+        shop = cls(policy or Policy(), ["north"], behavior=Behavior(**{"inquiry_ttl_s": FOREVER_S, **behavior}))
+        shop.has_ledger = has_ledger
+        return shop
+
+    @classmethod
+    def with_backups_and_custom_steps(cls, policy, **behavior):
+        """Return such a shop with custom steps, 30 cups and 10 pots."""
+        shop = cls.with_backups(structs.replace(policy, has_custom_steps=True), **behavior)
+        shop.receive("cup", 30)
+        shop.receive("pot", 10)
+        return shop
+
+    @classmethod
+    def with_warehouses(cls, *entries, **settings):
+        """Return a shop with these entries of the `warehouses` setting, such as `STAFF`, `LOGISTICS` and `SUPPLIER`."""
+        shop = cls.with_backups(drop_offs=True, pick_ms=NEVER_MS)
+        shop._connect_warehouses()
+        shop.configure(*entries, **settings)
+        return shop
+
+    # --- the worker ---
+
+    def use(self, router, links=None):
+        """Send the worker's calls to these gateways."""
+        self.router = router
+        self.world._outside = DecryptingGateway(router, self.world.key_store, links=links)
+
+    def restart(self, **policy):
+        """Replace the worker and the handlers, so that they use the current store, policy and warehouses."""
+        self.close()
+        self.workers.clear()
+        self.policy = structs.replace(self.policy, **policy)
+        ids = tuple(warehouse.id for warehouse in self.warehouses)
+        keys = self.world.key_store
+        self.handler = replace(self.handler, store=self.store, policy=self.policy, warehouses=ids, key_store=keys)
+        self.intake = Intake(self.store, self.send_wakeups, self.policy, key_store=keys)
+        self.catalog = BundleCatalog(self.store, ids, self.policy.warehouse_setups)
+        self.worker(lease=timedelta(days=9999), warehouses=self.warehouses)
+
+    def work(self):
+        """Run the due jobs, except those of the `slow` orders. With `random`, run one order at a time in any sequence."""
+        for _ in range(self.max_rounds):
+            self.store.clock.advance(timedelta(seconds=1))
+            now = self.store.now()
+            jobs = [job for job in self.store.runs() if job.state != "dead"]
+            due = sorted({job.key.order_id for job in jobs if job.state == "running" or job.due_at <= now} - self.slow)
+            if not due:
+                return
+            self.wake(self.workers[0], *([self.random.choice(due)] if self.random else due))
+            step_once(self.workers[0])
+        raise AssertionError(f"loop: {jobs}")
+
+    def send_wakeups(self, pairs):
+        super().send_wakeups([(step, order_id) for step, order_id in pairs if order_id not in self.slow])
+
+    def advance(self, **duration):
+        self.store.clock.advance(timedelta(**duration))
+        self.work()
+
+    @contextmanager
+    def delaying(self, *order_ids):
+        """Keep the jobs of these orders waiting while the block runs."""
+        self.slow = set(order_ids)
+        yield
+        self.slow = set()
+        self.work()
+
+    # --- actions ---
+
+    def submit(self, order_id="o1", **changes):
+        """Store `an_order` with these fields replaced. Its total is not recalculated."""
+        placed = structs.replace(an_order(order_id=order_id), **changes)
+        self.store.append([order_placed_request(placed, self.store, self.policy)])
+        self.work()
+
+    def order(self, *lines, **fields):
+        """Submit a document through the intake, which expands bundles and encrypts the personal data."""
+        [outcome] = self.intake.accept([submission(*lines, **fields)])
+        self.work()
+        return outcome
+
+    def do(self, command, **options):
+        result = self.handler.execute(command, actor="staff", **options)
+        self.work()
+        return result
+
+    def fill(self, warehouse="north", **quantities):
+        items = [(warehouse, sku, quantity) for sku, quantity in quantities.items()]
+        return self.do(c.ReceiveDelivery(f"d{self.store.head()}", items))
+
+    def ship(self, order_id="o1", outcome="delivered", lines=None):
+        for number, parcel in self.view(order_id).fulfillments.items():
+            if parcel.picking and parcel.is_pickup():
+                self.do((c.MarkCollected if outcome else c.MarkReadyForPickup)(order_id, parcel=number))
+            elif parcel.picking:
+                self.do(c.ShipParcel(order_id, parcel=number, tracking=f"T{self.store.head()}", lines=lines))
+                if outcome:
+                    self.do(c.RecordDelivery(order_id, parcel=number, outcome=outcome))
+
+    def release(self, order_id="o1"):
+        self.do(c.ReleaseOrder(order_id))
+
+    def take_back(self, order_id, lines, resolution="refund", **terms):
+        number = self.do(c.CreateReturn(order_id, lines=lines)).effect.return_number
+        return self.do(c.ReceiveReturn(order_id, number=number, restock=True, resolution=resolution, **terms)).effect
+
+    def reject_captures(self):
+        self.world.services.payments.capture = lambda _request: Refused(code="card_closed")
+
+    # --- state ---
+
+    def parcels(self, order_id="o1"):
+        """Return the warehouse and the quantities by line of each parcel that is not cancelled."""
+        parcels = self.view(order_id).fulfillments.values()
+        return [(parcel.created.warehouse, by_line(parcel.units)) for parcel in parcels if not parcel.stood_down]
+
+    def backorders(self, order_id="o1"):
+        return +by_line(backorder.units for backorder in self.view(order_id).order.backorders)
+
+    def holds(self, order_id="o1"):
+        return [str(reason) for reason in self.view(order_id).order.holds]
+
+    def items(self, order_id="o1"):
+        return [item.key for item in order_items(self.view(order_id))]
+
+    def stock_checks(self):
+        """Return the warehouse and the encoded SKU of each stock check that has no order."""
+        rows = [row for row in self.store.read_all(after=0, limit=100_000) if is_stock_stream(row.stream)]
+        levels = stock_levels.project(stock_levels.StockRows(), map(from_recorded, rows)).levels
+        return sorted(key for key, level in levels.items() if level.count_requested_at)
+
+    def dead_letters(self):
+        return {str(job.key): job.last_error for job in self.store.runs() if job.state == "dead"}
+
+    def emails(self):
+        return [(request.template, dict(request.facts)) for request, _ in self.world.requests(NotifyCustomer)]

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 
 ORDER = {
     "order_id": "o1",

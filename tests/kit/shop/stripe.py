@@ -11,16 +11,16 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from tests.kit.examples import CUPS, POT, an_order
 from tests.kit.memory.customer_keys import MemoryPersonKeys
+from tests.kit.orders import CUPS, POT, an_order
 from tests.kit.servers.stripe import StripeAccount
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import Shop, drive, order_placed_request
+from tests.kit.shop.pipeline import InProcessPipeline, drive, order_placed_request
 
 TOTAL = 4499
 
 
-class StripeShop(Shop[FaultyPostgres, Any]):
+class StripePipeline(InProcessPipeline[FaultyPostgres, Any]):
     def __init__(self, database: str, account: StripeAccount) -> None:
         store = FaultyPostgres(database)
         self.gateway = account.gateway(bindings=store.payment_bindings)

@@ -14,16 +14,16 @@ from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import Policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 from tests.kit.servers.stripe import SECRET_KEY
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.shop import RecordingGateway, Shop, order_placed_request, step_once
+from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, order_placed_request, step_once
 
 TOTAL, CUPS_AND_SHIPPING = 4499, 1499
 AUTOMATIC = {"capture_method": "automatic"}
 
 
-class OneOrder(Shop):
+class OneOrder(InProcessPipeline):
     """A shop with a manual warehouse and one order. Every action runs the worker until no job is due."""
 
     def __init__(self, account, secret_key=SECRET_KEY):

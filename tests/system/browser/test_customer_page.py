@@ -13,8 +13,8 @@ from orderwright.commands import ApproveReturn
 from tests.kit.program import Program
 from tests.kit.servers.ports import reserve_port
 from tests.kit.servers.smtp import smtp_server
-from tests.kit.shop.browser import open_shop
 from tests.kit.waiting import await_that
+from tests.kit.web.dashboard_server import open_shop
 from tests.kit.web.driver import DashboardDriver
 
 HOME = {"name": "Test Customer", "street": "Torstraße 1", "postal_code": "10119", "city": "Berlin", "country": "DE"}

@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from tests.kit.shop.browser import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, Shop
 from tests.kit.waiting import await_that
+from tests.kit.web.dashboard_server import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, DashboardServer
 from tests.kit.web.driver import DashboardDriver
 
 PASSWORD = "seven ochre kettles sing"
@@ -20,7 +20,9 @@ pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 
 
 @pytest.fixture
-def sign_in(shop: Shop, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Role], None]]:
+def sign_in(
+    shop: DashboardServer, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[Callable[[Role], None]]:
     """Return a function that adds and signs in a user with a role. Teardown re-enables the startup link."""
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     added: list[Role] = []
@@ -43,7 +45,7 @@ def sign_in(shop: Shop, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch) 
 
 
 @pytest.fixture
-def every_page(shop: Shop) -> list[str]:
+def every_page(shop: DashboardServer) -> list[str]:
     """Return the paths of all pages, after creating data too long to fit on one line."""
     if not shop.rows("SELECT 1 FROM order_summary_v1 WHERE order_id = %s", LONG_ID):
         shop.process_orders(LONG_ID, sku=LONG_ID)
@@ -56,7 +58,7 @@ def every_page(shop: Shop) -> list[str]:
     return [*paths, f"/order/{LONG_ID}?reveal=1", f"/order/{LONG_ID}?as_of=0s", "/there-is-no-such-page"]
 
 
-def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDriver) -> None:
+def test_operator_finds_and_retries_a_stuck_order(shop: DashboardServer, user: DashboardDriver) -> None:
     shop.process_orders("WEB-1")
     shop.process_orders("WEB-2", behavior=RISK_IS_DOWN)
     user.start()
@@ -79,7 +81,7 @@ def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDri
     assert retried == ("web",)
 
 
-def test_bulk_retry_can_be_stopped_and_restarted(shop: Shop, user: DashboardDriver) -> None:
+def test_bulk_retry_can_be_stopped_and_restarted(shop: DashboardServer, user: DashboardDriver) -> None:
     def count_dead_letters(state: str) -> int:
         [(count,)] = shop.rows("SELECT count(*) FROM dead_letters WHERE step = 'authorize' AND state = %s", state)
         return int(count)
@@ -108,7 +110,7 @@ def test_bulk_retry_can_be_stopped_and_restarted(shop: Shop, user: DashboardDriv
 
 
 def test_look_role_sees_orders_without_personal_data_or_actions(
-    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
+    shop: DashboardServer, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
     shop.process_orders("SEEN")
     sign_in(Role.LOOK)
@@ -122,7 +124,7 @@ def test_look_role_sees_orders_without_personal_data_or_actions(
 
 
 def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
-    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
+    shop: DashboardServer, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
     shop.process_orders("OURS")
     shop.process_orders("DIED", behavior=RISK_IS_DOWN)
@@ -142,7 +144,7 @@ def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
 
 
 def test_administer_role_sees_users_and_runs_bulk_actions(
-    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
+    shop: DashboardServer, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
     shop.process_orders("LOST", behavior=RISK_IS_DOWN)
     sign_in(Role.ADMINISTER)
@@ -159,7 +161,7 @@ def test_administer_role_sees_users_and_runs_bulk_actions(
     assert shop.rows("SELECT state FROM dead_letters WHERE order_id = 'LOST'") == [("discarded",)]
 
 
-def test_release_and_hold_work_with_the_keyboard_only(shop: Shop, user: DashboardDriver) -> None:
+def test_release_and_hold_work_with_the_keyboard_only(shop: DashboardServer, user: DashboardDriver) -> None:
     shop.process_orders("HELD", behavior={"review_share": 1.0})
     user.start()
     user.tab_to("Skip to content")
@@ -214,7 +216,7 @@ def test_the_navigation_of_a_phone_has_one_row_and_a_system_menu(phone: None, us
     user.wait_for_text("Failed jobs and unreadable messages.")
 
 
-def test_warehouse_actions_work_on_a_phone(shop: Shop, phone: None, user: DashboardDriver) -> None:
+def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, user: DashboardDriver) -> None:
     shop.process_orders("P-1", "P-2", sku="MUG")
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside="P-1")

@@ -4,7 +4,7 @@ import pytest
 from selenium.webdriver import Keys
 
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
-from tests.kit.shop.browser import WRONG_AMOUNT_AUTHORIZED
+from tests.kit.web.dashboard_server import WRONG_AMOUNT_AUTHORIZED
 
 pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
 

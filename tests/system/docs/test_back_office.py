@@ -32,7 +32,7 @@ def orderwright_server(postgres_server):
     return postgres_server.dsn
 
 
-class Shop:
+class DocumentedPipeline:
     """A stocked pipeline that finishes its work after each command."""
 
     def __init__(self, pipeline, shell):
@@ -64,7 +64,7 @@ class Shop:
 def shop(request, orderwright_settings, tmp_path):  # noqa: F811
     pipeline = request.getfixturevalue("orderwright_pipeline")
     with command_runner(tmp_path, pipeline.database_url) as shell:
-        yield Shop(pipeline, shell)
+        yield DocumentedPipeline(pipeline, shell)
 
 
 def test_a_return_is_refunded_and_appears_in_the_reports(shop):

@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain import stock as stocks
 from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.bundles import Component
-from tests.kit.examples import NOON
+from tests.kit.orders import NOON
 from tests.kit.plugins.seeds import run_seed
 
 WAREHOUSES = ("a", "b", "c")

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.domain.values import OrderLine
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 
 @pytest.mark.parametrize(

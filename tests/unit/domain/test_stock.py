@@ -11,8 +11,8 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from tests.kit.domain.invariants import check_ledger
-from tests.kit.examples import NOON
 from tests.kit.given_when_then import Spec
+from tests.kit.orders import NOON
 
 STOCK = Spec(Decider(initial=stocks.Stock(), decide=stocks.decide, evolve=stocks.evolve))
 RECEIVED_TEN = stocks.StockReceived(quantity=10, delivery="d1", at=NOON)

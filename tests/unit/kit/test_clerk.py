@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.domain.process.core.actions import Action, ActionName
 from tests.kit.clerk import Clerk
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 6)
         shop.receive("pot", 2)
         shop.submit()

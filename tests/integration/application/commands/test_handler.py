@@ -12,24 +12,24 @@ from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import Request
 from orderwright.domain.process.core.jobs import Step
 from tests.kit.shop.faulty_stores import AFTER
-from tests.kit.shop.shop import FAST_RETRIES, PostgresShop, drive, expedite_runs
+from tests.kit.shop.pipeline import FAST_RETRIES, PostgresPipeline, drive, expedite_runs
 
 CANCEL, HOLD, RELEASE = CancelOrder("o1"), HoldOrder("o1"), ReleaseOrder("o1")
 
 
-def is_waiting(shop: PostgresShop, order_id: str) -> bool:
+def is_waiting(shop: PostgresPipeline, order_id: str) -> bool:
     return bool(shop.view(order_id).order.backorders)
 
 
-def command(shop: PostgresShop, request: Command, key: str = "c1") -> tuple[str, ...]:
+def command(shop: PostgresPipeline, request: Command, key: str = "c1") -> tuple[str, ...]:
     return shop.handler.execute(request, key=key, actor="ada").events
 
 
-def adjust(shop: PostgresShop, quantity: int, key: str = "a1") -> tuple[str, ...]:
+def adjust(shop: PostgresPipeline, quantity: int, key: str = "a1") -> tuple[str, ...]:
     return command(shop, AdjustStock("north", "cup", quantity, reason="counted"), key)
 
 
-def test_cancellation_sends_wake_ups_for_follow_up_jobs(shop: PostgresShop) -> None:
+def test_cancellation_sends_wake_ups_for_follow_up_jobs(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.worker()
     assert command(shop, CANCEL) == ("CancellationRequested",)
@@ -37,7 +37,7 @@ def test_cancellation_sends_wake_ups_for_follow_up_jobs(shop: PostgresShop) -> N
     assert {"LinesCancelled", "OrderClosed"} <= set(shop.event_types("o1"))
 
 
-def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresShop) -> None:
+def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -48,7 +48,7 @@ def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresShop) -> 
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_repeated_command_has_no_effect(shop: PostgresShop) -> None:
+def test_repeated_command_has_no_effect(shop: PostgresPipeline) -> None:
     shop.place("o1")
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
     assert command(shop, RELEASE, "r") == ("HoldReleased",)
@@ -56,7 +56,7 @@ def test_repeated_command_has_no_effect(shop: PostgresShop) -> None:
     assert shop.event_types("o1") == ["OrderPlaced", "HoldPlaced", "HoldReleased"]
 
 
-def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresShop) -> None:
+def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresPipeline) -> None:
     shop.receive("cup", 5)
     assert adjust(shop, -5) == ("StockAdjusted",)
     assert adjust(shop, -5) == ()
@@ -66,7 +66,7 @@ def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresSho
         adjust(shop, -5, "a2")
 
 
-def test_retry_after_a_lost_response_applies_once(shop: PostgresShop) -> None:
+def test_retry_after_a_lost_response_applies_once(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.store.faults.queued["append"] = [AFTER]
     with pytest.raises(Exception, match="lost"):
@@ -78,12 +78,12 @@ def test_retry_after_a_lost_response_applies_once(shop: PostgresShop) -> None:
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_unknown_order_is_rejected(shop: PostgresShop) -> None:
+def test_unknown_order_is_rejected(shop: PostgresPipeline) -> None:
     with pytest.raises(CommandRefused, match="no order"):
         command(shop, CancelOrder("nobody"))
 
 
-def test_command_is_retried_after_a_conflict_with_a_worker(shop: PostgresShop) -> None:
+def test_command_is_retried_after_a_conflict_with_a_worker(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     looked: list[int] = []
@@ -100,7 +100,7 @@ def test_command_is_retried_after_a_conflict_with_a_worker(shop: PostgresShop) -
     assert len(looked) == 2
 
 
-def test_received_stock_wakes_backorders_oldest_first(shop: PostgresShop) -> None:
+def test_received_stock_wakes_backorders_oldest_first(shop: PostgresPipeline) -> None:
     shop.worker()
     for order_id in ("o1", "o2", "o3"):
         shop.place(order_id)
@@ -116,7 +116,7 @@ def test_received_stock_wakes_backorders_oldest_first(shop: PostgresShop) -> Non
     assert (shop.stock().on_hand, shop.stock().backordered, shop.stock("pot").on_hand) == (0, 0, 997)
 
 
-def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresShop) -> None:
+def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresPipeline) -> None:
     shop.receive("pot")
     shop.receive("cup", 3)
     shop.worker()
@@ -132,7 +132,7 @@ def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresShop)
 
 
 def test_filling_a_backorder_does_not_wake_later_backorders_again(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The delivery woke them all; more wake-ups would grow with the square of the queue."""
     orders, wakeups, send_wakeups = (
@@ -153,18 +153,18 @@ def test_filling_a_backorder_does_not_wake_later_backorders_again(
     assert [order_id for step, order_id in wakeups if step == "allocate"] == []
 
 
-def test_repeated_delivery_with_a_different_quantity_is_rejected(shop: PostgresShop) -> None:
+def test_repeated_delivery_with_a_different_quantity_is_rejected(shop: PostgresPipeline) -> None:
     assert receive(shop, 100, "truck-1") == ("StockReceived",)
     assert receive(shop, 100, "truck-1") == ()
     with pytest.raises(CommandRefused, match="with 100 units before"):
         receive(shop, 50, "truck-1")
 
 
-def receive(shop: PostgresShop, quantity: int, delivery: str) -> tuple[str, ...]:
+def receive(shop: PostgresPipeline, quantity: int, delivery: str) -> tuple[str, ...]:
     return command(shop, ReceiveStock("north", "cup", quantity, delivery=delivery))
 
 
-def in_trouble(shop: PostgresShop, kind: type[Request], error: Exception) -> None:
+def in_trouble(shop: PostgresPipeline, kind: type[Request], error: Exception) -> None:
     """An order with a dead run."""
     shop.receive("cup")
     shop.receive("pot")
@@ -174,7 +174,7 @@ def in_trouble(shop: PostgresShop, kind: type[Request], error: Exception) -> Non
     drive(shop, lambda: [row.state for row in shop.store.runs()] == ["dead"])
 
 
-def test_hold_and_release_do_not_retry_a_dead_letter(shop: PostgresShop) -> None:
+def test_hold_and_release_do_not_retry_a_dead_letter(shop: PostgresPipeline) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
     assert [row.state for row in shop.store.runs()] == ["dead"]
@@ -182,14 +182,14 @@ def test_hold_and_release_do_not_retry_a_dead_letter(shop: PostgresShop) -> None
     assert [(row.key.step, row.state) for row in shop.store.runs()] == [(Step.RISK, "dead")]
 
 
-def test_order_with_a_dead_letter_can_be_cancelled(shop: PostgresShop) -> None:
+def test_order_with_a_dead_letter_can_be_cancelled(shop: PostgresPipeline) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
     done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ())
     drive(shop, lambda: shop.closed("o1") and shop.is_idle())
 
 
-def test_cancellation_reports_the_unknown_outcome_it_waits_for(shop: PostgresShop) -> None:
+def test_cancellation_reports_the_unknown_outcome_it_waits_for(shop: PostgresPipeline) -> None:
     in_trouble(shop, outside.BuyLabel, OutcomeUnknown("lost"))
     done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ("o1+1:label:1",))

@@ -8,8 +8,8 @@ import pytest
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.commands import AdjustStock, CancelOrder, CancelReason, HoldOrder, KeyConflict
 from orderwright.domain.order import CancellationRequested
-from tests.kit.examples import CUPS, NOON, eur, units
-from tests.kit.shop.shop import drive
+from tests.kit.orders import CUPS, NOON, eur, units
+from tests.kit.shop.pipeline import drive
 
 
 def outcome(shop, command, key="t1"):

@@ -11,13 +11,13 @@ from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import order_stream
 from orderwright.domain.values import Address
 from tests.kit.postgres.stores import make_key_store
-from tests.kit.shop.shop import PostgresShop, new_order_request
+from tests.kit.shop.pipeline import PostgresPipeline, new_order_request
 
 WORDS = "Mrs Lovelace called"
 
 
 @pytest.mark.parametrize("command", [HoldOrder, ReleaseOrder, CancelOrder])
-def test_note_can_be_decrypted_only_with_the_customer_key(shop: PostgresShop, database: str, command: type) -> None:
+def test_note_can_be_decrypted_only_with_the_customer_key(shop: PostgresPipeline, database: str, command: type) -> None:
     safe = make_key_store(shop.store)
     [key] = safe.get_or_create_keys([CustomerIdentity(customer_id="c-77")])
     person = key.encrypt_person(Person(ship_to=Address(name="Ada", street="1", city="Oslo", country="NO")))

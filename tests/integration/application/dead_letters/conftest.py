@@ -10,7 +10,7 @@ from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.ports.dead_letters import DeadLetterStore, RejectedMessage
 from tests.integration.application.dead_letters.manager import FakePublisher, make_manager
 from tests.kit.postgres.stores import make_dead_letter_store
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 
 
 @pytest.fixture
@@ -19,12 +19,12 @@ def publisher() -> FakePublisher:
 
 
 @pytest.fixture
-def dead_letters(shop: PostgresShop) -> DeadLetterStore:
+def dead_letters(shop: PostgresPipeline) -> DeadLetterStore:
     return make_dead_letter_store(shop.store)
 
 
 @pytest.fixture
-def manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
+def manager(shop: PostgresPipeline, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
     return make_manager(shop, dead_letters, publisher)
 
 

@@ -12,7 +12,7 @@ from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused, Poison
 from tests.kit.postgres.stores import make_key_store
-from tests.kit.shop.shop import WAREHOUSES, PostgresShop, drive
+from tests.kit.shop.pipeline import WAREHOUSES, PostgresPipeline, drive
 
 ADA = Operator(by="ada", reason="the gateway is back")
 
@@ -47,7 +47,7 @@ def validate(inbound: Inbound) -> str:
     return "would be accepted"
 
 
-def make_manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
+def make_manager(shop: PostgresPipeline, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
     messages = MessageRetrier(queues={"ow_orders", "ow_risk"}, validator=validate)
     return DeadLetterManager(
         store=shop.store,
@@ -67,7 +67,7 @@ def find_one(manager: DeadLetterManager, text: str = "") -> DeadLetterRecord:
     return dead_letter
 
 
-def dead_order(shop: PostgresShop, request: type = outside.AssessRisk, error: Exception | None = None) -> None:
+def dead_order(shop: PostgresPipeline, request: type = outside.AssessRisk, error: Exception | None = None) -> None:
     """Place an order and fail this request until its run becomes a dead letter."""
     shop.receive("cup")
     shop.receive("pot")

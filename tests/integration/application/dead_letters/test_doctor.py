@@ -11,7 +11,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one
 from tests.kit.postgres.projections import catch_up, execute
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 
 @pytest.fixture
@@ -28,7 +28,7 @@ def problems(runtime: Runtime) -> list[tuple[str, str, str]]:
     ]
 
 
-def finish(shop: PostgresShop) -> None:
+def finish(shop: PostgresPipeline) -> None:
     """Place an order and process it until it closes."""
     shop.receive("cup")
     shop.receive("pot")
@@ -39,7 +39,7 @@ def finish(shop: PostgresShop) -> None:
 
 @pytest.mark.parametrize("projected", [True, False])
 def test_discarded_dead_letter_is_a_warning_with_a_remedy(
-    shop: PostgresShop, manager: DeadLetterManager, runtime: Runtime, database: str, *, projected: bool
+    shop: PostgresPipeline, manager: DeadLetterManager, runtime: Runtime, database: str, *, projected: bool
 ) -> None:
     dead_order(shop)
     if projected:
@@ -59,7 +59,7 @@ def test_discarded_dead_letter_is_a_warning_with_a_remedy(
 
 @pytest.mark.parametrize("projected", [True, False])
 def test_order_with_a_missing_job_fails_the_check(
-    shop: PostgresShop, runtime: Runtime, database: str, *, projected: bool
+    shop: PostgresPipeline, runtime: Runtime, database: str, *, projected: bool
 ) -> None:
     shop.place("o1", "o2")
     if projected:
@@ -70,7 +70,7 @@ def test_order_with_a_missing_job_fails_the_check(
 
 
 def test_closed_order_is_not_reported_when_the_read_model_lags(
-    shop: PostgresShop, runtime: Runtime, database: str
+    shop: PostgresPipeline, runtime: Runtime, database: str
 ) -> None:
     shop.place("o1")
     catch_up(database)
@@ -82,7 +82,7 @@ def test_closed_order_is_not_reported_when_the_read_model_lags(
 
 
 def test_open_authorization_of_a_closed_order_is_reported_until_it_expires(
-    shop: PostgresShop, runtime: Runtime, database: str
+    shop: PostgresPipeline, runtime: Runtime, database: str
 ) -> None:
     finish(shop)
     catch_up(database)

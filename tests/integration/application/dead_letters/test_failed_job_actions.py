@@ -11,15 +11,15 @@ from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried
 from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 
-def events(shop: PostgresShop, kind: type) -> list[tuple[str, str, str]]:
+def events(shop: PostgresPipeline, kind: type) -> list[tuple[str, str, str]]:
     matching = [recorded for recorded in shop.store.read_orders(["o1"]) if isinstance(recorded.event, kind)]
     return [(recorded.event.step.value, recorded.event.by, recorded.event.note) for recorded in matching]
 
 
-def test_order_completes_after_a_retry(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_order_completes_after_a_retry(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.retry([dead_letter.id], ADA) == [
@@ -31,7 +31,7 @@ def test_order_completes_after_a_retry(shop: PostgresShop, manager: DeadLetterMa
     assert manager.get(dead_letter.id).noted_by == "ada"
 
 
-def test_second_failure_reopens_the_same_dead_letter(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_second_failure_reopens_the_same_dead_letter(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     shop.world.faults[outside.AssessRisk] = [Poison("still nonsense")]
     manager.retry([find_one(manager).id], ADA)
@@ -40,14 +40,16 @@ def test_second_failure_reopens_the_same_dead_letter(shop: PostgresShop, manager
     assert (dead_letter.state, dead_letter.reason) == (DeadLetterState.OPEN, "Poison: still nonsense")
 
 
-def test_retry_recreates_a_missing_job_row(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_retry_recreates_a_missing_job_row(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     shop.store.sql("DELETE FROM step_runs")
     assert manager.retry([find_one(manager).id], ADA)[0].done
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_dead_letter_is_obsolete_after_the_order_is_cancelled(
+    shop: PostgresPipeline, manager: DeadLetterManager
+) -> None:
     dead_order(shop)
     dead_letter = find_one(manager)
     shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
@@ -60,7 +62,7 @@ def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop
     assert events(shop, StepRetried) == []
 
 
-def test_a_discarded_job_waits_until_it_is_restored(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_a_discarded_job_waits_until_it_is_restored(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.discard([dead_letter.id], ADA)[0].done
@@ -74,7 +76,7 @@ def test_a_discarded_job_waits_until_it_is_restored(shop: PostgresShop, manager:
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_job_queue_rebuild_skips_discarded_jobs(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_job_queue_rebuild_skips_discarded_jobs(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     manager.discard([find_one(manager).id], ADA)
     shop.store.sql("DELETE FROM step_runs")
@@ -85,7 +87,7 @@ def test_job_queue_rebuild_skips_discarded_jobs(shop: PostgresShop, manager: Dea
 
 
 def test_a_job_of_an_order_that_does_not_exist_can_only_be_discarded(
-    shop: PostgresShop, manager: DeadLetterManager
+    shop: PostgresPipeline, manager: DeadLetterManager
 ) -> None:
     shop.store.sql(
         "INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at)"
@@ -104,7 +106,7 @@ def test_a_job_of_an_order_that_does_not_exist_can_only_be_discarded(
 
 
 @pytest.mark.parametrize("reason", ["", "  ", "a\nb", "x" * 1_001, "paid with 4111 1111 1111 1111"])
-def test_decision_requires_a_valid_reason(shop: PostgresShop, manager: DeadLetterManager, reason: str) -> None:
+def test_decision_requires_a_valid_reason(shop: PostgresPipeline, manager: DeadLetterManager, reason: str) -> None:
     dead_order(shop)
     with pytest.raises(CommandRefused, match="reason"):
         manager.discard([find_one(manager).id], Operator(by="ada", reason=reason))
@@ -117,7 +119,9 @@ def test_unknown_dead_letter_id_is_reported(manager: DeadLetterManager) -> None:
         manager.get(99)
 
 
-def test_capture_with_unknown_outcome_is_explained_and_resolved(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_capture_with_unknown_outcome_is_explained_and_resolved(
+    shop: PostgresPipeline, manager: DeadLetterManager
+) -> None:
     dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
     dead_letter = find_one(manager, "step=capture cause=OutcomeUnknown")
     advice = manager.advice(dead_letter)
@@ -138,7 +142,7 @@ def test_capture_with_unknown_outcome_is_explained_and_resolved(shop: PostgresSh
 
 
 def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
-    shop: PostgresShop, manager: DeadLetterManager
+    shop: PostgresPipeline, manager: DeadLetterManager
 ) -> None:
     dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
     dead_letter = find_one(manager)
@@ -148,7 +152,7 @@ def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
     assert len(keys) > 1
 
 
-def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     dead_order(shop)
     before = shop.event_types("o1"), shop.store.runs()
     [dry_run] = manager.dry_run([find_one(manager).id])
@@ -159,7 +163,7 @@ def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresShop, man
     assert find_one(manager).state is DeadLetterState.OPEN
 
 
-def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresShop, manager: DeadLetterManager) -> None:
+def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresPipeline, manager: DeadLetterManager) -> None:
     shop.place("o1", "o2")
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")] * 2
     shop.wake(shop.worker(), "o1", "o2")

@@ -13,7 +13,7 @@ from orderwright.domain.streams import dead_letter_stream
 from tests.integration.application.dead_letters.manager import ADA, FakePublisher, make_manager
 from tests.kit.postgres.stores import make_dead_letter_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import PostgresShop, RecordingGateway, Shop
+from tests.kit.shop.pipeline import InProcessPipeline, PostgresPipeline, RecordingGateway
 
 StoreMessage = Callable[..., int]
 
@@ -111,14 +111,14 @@ def test_a_discarded_message_can_be_restored_and_sent(
 
 
 def test_only_one_of_two_concurrent_operators_succeeds(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
     manager: DeadLetterManager,
     dead_letters: DeadLetterStore,
     store_message: StoreMessage,
     database: str,
 ) -> None:
     ids = [store_message(b'{"n":%d}' % number) for number in range(500)]
-    other = Shop(FaultyPostgres(database), RecordingGateway())
+    other = InProcessPipeline(FaultyPostgres(database), RecordingGateway())
     publishers = FakePublisher(), FakePublisher()
     managers = (
         make_manager(shop, dead_letters, publishers[0]),

@@ -11,7 +11,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 
 @pytest.fixture

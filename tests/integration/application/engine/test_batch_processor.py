@@ -13,9 +13,9 @@ from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.kit.examples import CUPS, POT
+from tests.kit.orders import CUPS, POT
 from tests.kit.shop.faulty_stores import BEFORE
-from tests.kit.shop.shop import PostgresShop, drive, loop_until, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, loop_until, step_once
 
 INSERT_UNKNOWN_EVENT = (
     "INSERT INTO events (stream, version, type, schema, data, meta)"
@@ -24,7 +24,7 @@ INSERT_UNKNOWN_EVENT = (
 
 
 @pytest.fixture
-def orders(shop: PostgresShop) -> list[str]:
+def orders(shop: PostgresPipeline) -> list[str]:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(6)]
@@ -38,7 +38,7 @@ def no_stock_prefetch(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BatchProcessor, "prefetch_stock", lambda *_: None)
 
 
-def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: PostgresShop, orders: list[str]) -> None:
+def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: PostgresPipeline, orders: list[str]) -> None:
     shop.store.sql(INSERT_UNKNOWN_EVENT, "order-o3", 2)
     worker = shop.worker()
     shop.wake(worker, *orders)
@@ -51,7 +51,7 @@ def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: Postgr
     assert (worker.counters.fenced, shop.untracked_runs(worker)) == (0, [])
 
 
-def test_order_corrupted_during_processing_does_not_affect_its_batch(shop: PostgresShop, orders: list[str]) -> None:
+def test_order_corrupted_during_processing_does_not_affect_its_batch(shop: PostgresPipeline, orders: list[str]) -> None:
     worker = shop.worker()
     shop.world.after_call[outside.AuthorizePayment] = lambda: shop.store.sql(INSERT_UNKNOWN_EVENT, "process-o0", 1)
     shop.wake(worker, *orders)
@@ -60,7 +60,7 @@ def test_order_corrupted_during_processing_does_not_affect_its_batch(shop: Postg
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders[1:]}
 
 
-def test_corrupt_stock_blocks_only_orders_that_need_it(shop: PostgresShop, orders: list[str]) -> None:
+def test_corrupt_stock_blocks_only_orders_that_need_it(shop: PostgresPipeline, orders: list[str]) -> None:
     shop.place("b1", "b2")
     bad = replace(CUPS, sku="bad")
     shop.place_lines("b3", bad, POT)
@@ -74,7 +74,7 @@ def test_corrupt_stock_blocks_only_orders_that_need_it(shop: PostgresShop, order
     assert (worker.counters.fenced, shop.untracked_runs(worker)) == (0, [])
 
 
-def test_committed_part_is_not_repeated_when_the_next_part_fails(shop: PostgresShop, orders: list[str]) -> None:
+def test_committed_part_is_not_repeated_when_the_next_part_fails(shop: PostgresPipeline, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
     keep_running = loop_until(lambda: any("Authorized" in shop.event_types(order_id) for order_id in orders))
@@ -89,7 +89,7 @@ def test_committed_part_is_not_repeated_when_the_next_part_fails(shop: PostgresS
 
 
 @pytest.mark.usefixtures("no_stock_prefetch")
-def test_stock_is_conserved_when_one_append_of_a_batch_conflicts(shop: PostgresShop, orders: list[str]) -> None:
+def test_stock_is_conserved_when_one_append_of_a_batch_conflicts(shop: PostgresPipeline, orders: list[str]) -> None:
     shop.receive("pot")
     worker = shop.worker()
     shop.wake(worker, *orders)
@@ -107,7 +107,7 @@ def test_stock_is_conserved_when_one_append_of_a_batch_conflicts(shop: PostgresS
     assert shop.stock("cup").on_hand == 1_000 - 3 * 6
 
 
-def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: PostgresShop) -> None:
+def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: PostgresPipeline) -> None:
     shop.receive("cup", 2)
     shop.receive("pot")
     shop.place("o1")
@@ -120,7 +120,7 @@ def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: Postg
     assert (shop.stock().on_hand, shop.stock().backordered, shop.stock("pot").on_hand) == (0, 0, 999)
 
 
-def test_stock_cache_is_bounded(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stock_cache_is_bounded(shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orderwright.application.engine.stock_cache.MAX_STREAMS", 1)
     shop.receive("cup")
     shop.receive("pot")
@@ -131,7 +131,7 @@ def test_stock_cache_is_bounded(shop: PostgresShop, monkeypatch: pytest.MonkeyPa
     assert len(worker.loop.batch.stock) == 1
 
 
-def authorized_and_planned_together(shop: PostgresShop, order_id: str) -> bool:
+def authorized_and_planned_together(shop: PostgresPipeline, order_id: str) -> bool:
     """Process an order until it closes. Return whether authorization and allocation shared one append."""
     shop.place(order_id)
     shop.wake(shop.worker(), order_id)
@@ -141,20 +141,20 @@ def authorized_and_planned_together(shop: PostgresShop, order_id: str) -> bool:
     return len({event.meta.command_id for event in events if type(event.event).__name__ in names}) == 1
 
 
-def test_authorization_and_allocation_share_one_append(shop: PostgresShop) -> None:
+def test_authorization_and_allocation_share_one_append(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     assert authorized_and_planned_together(shop, "o1")
 
 
 @pytest.mark.usefixtures("no_stock_prefetch")
-def test_authorization_does_not_wait_for_uncached_stock(shop: PostgresShop) -> None:
+def test_authorization_does_not_wait_for_uncached_stock(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     assert not authorized_and_planned_together(shop, "o1")
 
 
-def test_authorization_is_recorded_when_stock_is_unreadable(shop: PostgresShop) -> None:
+def test_authorization_is_recorded_when_stock_is_unreadable(shop: PostgresPipeline) -> None:
     shop.place_lines("o1", replace(CUPS, sku="bad"))
     shop.store.sql(INSERT_UNKNOWN_EVENT, "stock-north+bad", 1)
     shop.wake(shop.worker(), "o1")
@@ -163,7 +163,7 @@ def test_authorization_is_recorded_when_stock_is_unreadable(shop: PostgresShop) 
     assert "Authorized" in shop.event_types("o1")
 
 
-def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
+def test_call_without_events_needs_no_append(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
@@ -174,7 +174,7 @@ def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
     assert shop.store.faults.calls["append"] == before
 
 
-def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
+def test_reloading_an_order_bypasses_the_cache(shop: PostgresPipeline) -> None:
     shop.place("o1")
     batch = BatchProcessor(shop.store, shop.policy, ())
     assert batch.reload_many(["o1"])["o1"].view.order.holds == {}
@@ -183,7 +183,7 @@ def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
 
 
 def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.place("o1")
     shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.LABEL, 1))])
@@ -206,7 +206,7 @@ def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(
 
 
 @pytest.mark.usefixtures("no_stock_prefetch")
-def test_conflict_evicts_only_the_affected_stock(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_conflict_evicts_only_the_affected_stock(shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place_lines("o1", CUPS)
@@ -224,7 +224,7 @@ def test_conflict_evicts_only_the_affected_stock(shop: PostgresShop, monkeypatch
 
 
 @pytest.mark.usefixtures("no_stock_prefetch")
-def test_failed_transaction_halves_the_part_size(shop: PostgresShop, orders: list[str]) -> None:
+def test_failed_transaction_halves_the_part_size(shop: PostgresPipeline, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
     keep_running = loop_until(lambda: len(allocating(worker)) == 6)
@@ -241,7 +241,7 @@ def test_failed_transaction_halves_the_part_size(shop: PostgresShop, orders: lis
 
 @pytest.mark.usefixtures("no_stock_prefetch")
 def test_batch_is_split_when_too_much_stock_is_uncached(
-    shop: PostgresShop, orders: list[str], monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, orders: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orderwright.application.engine.batch_processor.MAX_UNCACHED_STREAMS", 1)
     shop.receive("jug")

@@ -9,9 +9,9 @@ from orderwright.application.engine import batch_processor
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.outside import DisputeState, PaymentState, PaymentStates, ReadPayments
 from orderwright.domain.process import Policy
-from tests.kit.examples import eur
+from tests.kit.orders import eur
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.mark.parametrize("fault", [BEFORE, AFTER, "conflict"])

@@ -11,7 +11,7 @@ from orderwright.commands import CancelOrder, ChangePaymentToken, HoldOrder, Rel
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.manager import react
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
@@ -94,7 +94,7 @@ def test_each_hold_has_its_own_deadline_which_a_repeat_cannot_change(shop, do):
 
 
 def test_the_deadline_of_a_named_hold_cancels_the_order():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.submit()
         shop.do(HoldOrder("o1"))
         shop.do(HoldOrder("o1", name="legal", until=shop.store.now() + timedelta(hours=1)))

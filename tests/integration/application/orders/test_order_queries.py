@@ -11,7 +11,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 
 @pytest.fixture

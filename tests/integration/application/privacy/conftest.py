@@ -18,9 +18,10 @@ from orderwright.application.submission import parse_order
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.kit.orders import BERLIN, order_document
 from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import RecordingGateway, Shop, drive
+from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, drive
 
 
 class Site:
@@ -34,15 +35,10 @@ class Site:
 
     @staticmethod
     def order(order_id, name="Ada", **changes):
-        document = {
-            "order_id": order_id,
-            "currency": "EUR",
-            "lines": [{"sku": "cup", "quantity": 1, "amount": 2480}],
-            "shipping": 0,
-            "total": 2480,
-            "ship_to": {"name": name, "street": "Street 1", "city": "Berlin", "country": "DE"},
-            "payment": {"token": "tok_1"},
-        }
+        line = {"sku": "cup", "quantity": 1, "amount": 2480}
+        document = order_document(
+            order_id, line, shipping=0, customer_id=None, ship_to=BERLIN | {"name": name}, token="tok_1"
+        )
         return json.dumps(document | changes)
 
     @contextmanager
@@ -70,7 +66,7 @@ class Site:
     def deliver(self, *documents, encrypted=True):
         """Submit orders and run all jobs."""
         self.submit(*documents, encrypted=encrypted)
-        with closing(FaultyPostgres(self.database)) as store, closing(Shop(store, self._world)) as shop:
+        with closing(FaultyPostgres(self.database)) as store, closing(InProcessPipeline(store, self._world)) as shop:
             self._world._outside = DecryptingGateway(self._world.services.gateways(), make_key_store(store))
             shop.receive("cup")
             drive(shop, shop.is_idle, shop.worker(), wake_ready_jobs=True)

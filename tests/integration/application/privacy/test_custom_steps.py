@@ -9,7 +9,7 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import RecordingGateway, Shop, drive
+from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, drive
 
 SECRETS = ("ACCOUNT-4711", "PASSPORT-0815", "known to the owner", "Lovelace")
 
@@ -27,7 +27,7 @@ STEPS = {
 
 def test_step_data_is_encrypted_exported_and_erased(site):
     site.submit(site.order("A", "Ada Lovelace", customer_id="c1"))
-    with closing(FaultyPostgres(site.database)) as store, closing(Shop(store, RecordingGateway())) as shop:
+    with closing(FaultyPostgres(site.database)) as store, closing(InProcessPipeline(store, RecordingGateway())) as shop:
         gateways = replace(shop.world.services.gateways(), custom_steps=CustomStepCaller(STEPS))
         shop.world._outside = DecryptingGateway(gateways, make_key_store(store))
         shop.policy = Policy(has_custom_steps=True)

@@ -13,7 +13,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from tests.kit.domain.simulation import refold
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import new_order_request
+from tests.kit.shop.pipeline import new_order_request
 
 
 @pytest.fixture

@@ -4,8 +4,8 @@ import pytest
 
 from orderwright.commands import AdjustStock, ReportShortPick
 from orderwright.domain.process import Policy
-from tests.kit.examples import CUPS
-from tests.kit.shop.shop import drive
+from tests.kit.orders import CUPS
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ from orderwright import commands as c
 from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.domain.errors import CommandRefused, NotFound
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 DAY = datetime.now(UTC).date() + timedelta(days=7)
 TRANSFER = c.TransferStock("north", "cup", 5, destination="south", delivery="t1")

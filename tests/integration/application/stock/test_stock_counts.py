@@ -12,12 +12,12 @@ from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.stock.count_batches import CountRun
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.stock import AllocationReleased, StockReceived
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def stocked():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.receive("cup", 15)
         shop.receive("pot", 15)
         shop.work()

@@ -20,10 +20,17 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.stock import StockReceived
-from tests.kit.examples import NOON, POT
+from tests.kit.orders import NOON, POT
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.shop import RecordingGateway, Shop, drive, expedite_runs, running_workers, step_once
+from tests.kit.shop.pipeline import (
+    InProcessPipeline,
+    RecordingGateway,
+    drive,
+    expedite_runs,
+    running_workers,
+    step_once,
+)
 from tests.kit.waiting import await_that
 
 TRUCK = ReceiveDelivery("truck", [("north", "cup", 3), ("north", "pot", 1)])
@@ -140,7 +147,7 @@ def test_a_replan_that_changes_nothing_appends_nothing(shop, policy):
 @pytest.fixture
 def scanning():
     """A shop with a ten-minute consolidation window and an order that waits for three cups and a pot."""
-    shop = Shop(FaultyMemory(), RecordingGateway())
+    shop = InProcessPipeline(FaultyMemory(), RecordingGateway())
     policy = Policy(consolidation_window=timedelta(minutes=10))
     shop.handler = dataclasses.replace(shop.handler, policy=policy, warehouses=["north", "south"])
     shop.worker(warehouses=(Warehouse(id="north"), Warehouse(id="south")), lease=timedelta(days=1))

@@ -14,9 +14,9 @@ from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.workers.alerts.scanner import select_alerts
-from tests.kit.examples import OSLO, an_order
+from tests.kit.orders import OSLO, an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 
 
 class Operator:

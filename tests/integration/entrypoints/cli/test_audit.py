@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.infrastructure.postgres import audit_tables
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.web.browser import Browser
 
 
@@ -26,7 +26,7 @@ def run(database: str, *arguments: str, exit_code: int = 0) -> Result:
 
 
 def test_the_export_merges_every_entry_across_pages(
-    shop: PostgresShop, database: str, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(audit_tables, "PAGE_SIZE", 2)
     shop.place("A", "B", "C")
@@ -62,7 +62,9 @@ def test_the_export_merges_every_entry_across_pages(
         assert download.text.removeprefix("\ufeff").splitlines() == text.splitlines()
 
 
-def test_the_export_fails_rather_than_omit_commands_that_are_not_projected(shop: PostgresShop, database: str) -> None:
+def test_the_export_fails_rather_than_omit_commands_that_are_not_projected(
+    shop: PostgresPipeline, database: str
+) -> None:
     shop.place("A")
     shop.handler.execute(commands.HoldOrder("A"), actor="ann")
     result = run(database, "audit", "export", exit_code=5)

@@ -13,7 +13,7 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 def place(shop, *order_ids):

@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.order_edit import parse_add, parse_swap
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 CURRENCIES = st.sampled_from(["EUR", "JPY", "KWD"])
 SKUS = st.text("A:x019.,-", min_size=1, max_size=10)

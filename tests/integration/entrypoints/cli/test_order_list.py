@@ -9,10 +9,10 @@ from orderwright.application.projections.order_stages import ORDER_STATUSES
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.cli.orders import status_name
 from orderwright.entrypoints.cli.registry import app
-from tests.kit.examples import CUPS
+from tests.kit.orders import CUPS
 from tests.kit.postgres.projections import catch_up
 from tests.kit.postgres.stores import make_key_store
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 
 
 def list_order_ids(database: str, *arguments: str) -> list[str]:
@@ -22,7 +22,7 @@ def list_order_ids(database: str, *arguments: str) -> list[str]:
     return [row["order_id"] for row in json.loads(result.stdout)]
 
 
-def test_orders_are_filtered_by_sku_and_exact_email(shop: PostgresShop, database: str) -> None:
+def test_orders_are_filtered_by_sku_and_exact_email(shop: PostgresPipeline, database: str) -> None:
     shop.place("cups", "hers")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
     [key] = make_key_store(shop.store).get_or_create_keys(
@@ -39,7 +39,9 @@ def test_orders_are_filtered_by_sku_and_exact_email(shop: PostgresShop, database
     assert shop.store.sql("SELECT what FROM web_openings") == [("orders by e-mail address",)] * 3
 
 
-def test_the_status_filter_accepts_the_names_of_the_api_and_the_stored_names(shop: PostgresShop, database: str) -> None:
+def test_the_status_filter_accepts_the_names_of_the_api_and_the_stored_names(
+    shop: PostgresPipeline, database: str
+) -> None:
     shop.place("o1", "o2")
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET stage = 'handed_over' WHERE order_id = 'o1'")

@@ -13,9 +13,9 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.registry import app
-from tests.kit.examples import CUPS
+from tests.kit.orders import CUPS
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 
 def call(database: str, *arguments: str) -> Result:
@@ -31,7 +31,7 @@ def stuck(database: str, *filters: str) -> dict[str, Any]:
     return {order["order_id"]: order["stuck"] for order in listed}
 
 
-def test_list_marks_and_filters_stuck_orders(shop: PostgresShop, database: str) -> None:
+def test_list_marks_and_filters_stuck_orders(shop: PostgresPipeline, database: str) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("fine", "held", "dead")
@@ -51,7 +51,7 @@ def test_list_marks_and_filters_stuck_orders(shop: PostgresShop, database: str) 
         assert f"--fulfillment {status}" in call(database, "list", "--status", status).stderr
 
 
-def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: str) -> None:
+def test_order_with_overdue_allocation_is_stuck(shop: PostgresPipeline, database: str) -> None:
     shop.place("early", "late")
     drive(
         shop,
@@ -64,7 +64,7 @@ def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: st
     assert stuck(database, "--stuck") == {"early": ["not planned"]}
 
 
-def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresShop, database: str) -> None:
+def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresPipeline, database: str) -> None:
     shop.receive("cup")
     shop.place_lines("o1", CUPS)
     drive(
@@ -87,11 +87,11 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     assert "orderwright orders collect o1" in call(database, "show", "o1").stdout
 
 
-def awaits_allocation(shop: PostgresShop, *order_ids: str) -> bool:
+def awaits_allocation(shop: PostgresPipeline, *order_ids: str) -> bool:
     return {run.key.order_id for run in shop.store.runs() if run.key.step is Step.ALLOCATE} == {*order_ids}
 
 
-def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: str) -> None:
+def test_event_data_decodes_ids_but_not_free_text(shop: PostgresPipeline, database: str) -> None:
     shop.receive("cup%2FL")
     shop.place_lines("%231001", replace(CUPS, sku="cup%2FL"), note="100%25 wool")
     shop.worker()
@@ -108,7 +108,7 @@ def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: 
     assert data["CaptureStarted"]["key"] == "%231001+1:capture:1"  # as the gateway has it
 
 
-def test_show_explains_what_the_order_is_waiting_for(shop: PostgresShop, database: str) -> None:
+def test_show_explains_what_the_order_is_waiting_for(shop: PostgresPipeline, database: str) -> None:
     shop.place("A-1")
     status, summary, *_ = (line.split(maxsplit=1) for line in call(database, "show", "A-1").stdout.splitlines())
     assert (status, summary) == (

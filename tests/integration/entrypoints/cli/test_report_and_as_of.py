@@ -9,8 +9,8 @@ from typer.testing import CliRunner
 
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.cli.registry import app
-from tests.kit.examples import an_order
-from tests.kit.shop.shop import drive
+from tests.kit.orders import an_order
+from tests.kit.shop.pipeline import drive
 
 ORDER = "=1+1"
 

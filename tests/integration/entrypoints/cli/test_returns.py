@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.refund_and_exchange_options import parse_fee
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.fixture(autouse=True)

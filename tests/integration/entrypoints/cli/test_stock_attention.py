@@ -18,9 +18,9 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.process_config import warehouse_setups
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from tests.kit.examples import CUPS
+from tests.kit.orders import CUPS
 from tests.kit.shop.bundles import submission
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 TODAY = datetime.now(UTC).date()
 TYPO = OrderLine(number=2, sku="p%2Ct", quantity=1, amount=3000)

@@ -39,7 +39,7 @@ from tests.kit.corpus import document
 from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.dead_letters import create_dead_letters
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.shop.store_pickup import submit as submit_pickup
 
 

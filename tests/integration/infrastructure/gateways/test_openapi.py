@@ -16,7 +16,7 @@ from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
-from tests.kit.examples import eur
+from tests.kit.orders import eur
 from tests.kit.servers.http_gateways import http_gateways
 from tests.kit.servers.scripted_server import respond_with, scripted_server
 from tests.kit.servers.simulator import Simulator

@@ -10,8 +10,8 @@ from orderwright.domain.personal import Person
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from tests.kit.contracts.gateways import capture, pick
-from tests.kit.examples import OSLO
 from tests.kit.faults.service_faults import unreachable
+from tests.kit.orders import OSLO
 
 AUTHORIZATION = outside.AuthorizePayment(
     key="o-1:auth:1", order_id="o-1", amount=Money(amount=500, currency="EUR"), token="t"

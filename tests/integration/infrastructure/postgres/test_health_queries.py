@@ -6,7 +6,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.fulfillment import LabelPurchased
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.kit.examples import NOON, an_order, eur
+from tests.kit.orders import NOON, an_order, eur
 
 
 def label(tracking: str) -> LabelPurchased:

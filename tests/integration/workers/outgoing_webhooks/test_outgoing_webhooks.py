@@ -32,7 +32,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender, process
 from tests.kit.servers.webhook_receiver import WebhookReceiver
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.waiting import await_that
 from tests.kit.web.browser import Browser
 

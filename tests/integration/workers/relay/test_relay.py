@@ -13,7 +13,7 @@ from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Trans
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until
+from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until
 from tests.kit.silent_listener import SilentAppendListener
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import WakeUpRecorder
@@ -23,7 +23,7 @@ FAST_SETTINGS = RelaySettings(interval_s=0.001, orphans_every_s=0.0, cleanup_int
 
 
 def relay(
-    shop: PostgresShop, sent: WakeUpRecorder, backlog: int | None = None, settings: RelaySettings = FAST_SETTINGS
+    shop: PostgresPipeline, sent: WakeUpRecorder, backlog: int | None = None, settings: RelaySettings = FAST_SETTINGS
 ) -> Relay:
     return Relay(shop.store, sent, lambda _step: backlog, settings)
 
@@ -32,7 +32,7 @@ def fail() -> None:
     raise BrokerUnavailable("away")
 
 
-def test_sends_wakeup_that_appender_failed_to_send(shop: PostgresShop) -> None:
+def test_sends_wakeup_that_appender_failed_to_send(shop: PostgresPipeline) -> None:
     shop.place("o1")
     sent = WakeUpRecorder()
     assert not relay(shop, sent).poll()
@@ -42,7 +42,7 @@ def test_sends_wakeup_that_appender_failed_to_send(shop: PostgresShop) -> None:
     assert sent.pairs == [("risk", "o1")]
 
 
-def test_sends_wakeup_for_due_retry(shop: PostgresShop) -> None:
+def test_sends_wakeup_for_due_retry(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Transient("later", retry_after_s=60.0)]
@@ -56,7 +56,7 @@ def test_sends_wakeup_for_due_retry(shop: PostgresShop) -> None:
     assert sent.pairs == [("risk", "o1")]
 
 
-def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
+def test_sends_wakeup_for_due_timer(shop: PostgresPipeline) -> None:
     sent = WakeUpRecorder()
     shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
     relay(shop, sent).poll()
@@ -67,7 +67,7 @@ def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
 
 
 @pytest.mark.parametrize("how", ["owner row deleted", "lease expired", "liveness lock lost"])
-def test_sends_wakeups_for_jobs_of_dead_worker(shop: PostgresShop, how: str) -> None:
+def test_sends_wakeups_for_jobs_of_dead_worker(shop: PostgresPipeline, how: str) -> None:
     shop.place("o1")
     holder = shop.store.register("doomed", HOUR)
     shop.store.claim(["o1"], list(Step), holder)
@@ -93,7 +93,7 @@ def test_sends_wakeups_for_jobs_of_dead_worker(shop: PostgresShop, how: str) -> 
     assert [(entry["log_level"], entry["runs"]) for entry in logs] == [("warning", 1)]
 
 
-def test_polls_again_immediately_after_full_batch(shop: PostgresShop) -> None:
+def test_polls_again_immediately_after_full_batch(shop: PostgresPipeline) -> None:
     shop.place(*[f"o{number}" for number in range(7)])
     expedite_runs(shop)
     sent = WakeUpRecorder()
@@ -103,7 +103,7 @@ def test_polls_again_immediately_after_full_batch(shop: PostgresShop) -> None:
     assert instance.wakeups_sent == 7
 
 
-def test_sends_nothing_to_backlogged_queue(shop: PostgresShop) -> None:
+def test_sends_nothing_to_backlogged_queue(shop: PostgresPipeline) -> None:
     shop.place("o1")
     expedite_runs(shop)
     sent = WakeUpRecorder()
@@ -113,7 +113,7 @@ def test_sends_nothing_to_backlogged_queue(shop: PostgresShop) -> None:
     assert sent.pairs == [("risk", "o1")]
 
 
-def test_backlog_of_one_step_does_not_delay_others(shop: PostgresShop) -> None:
+def test_backlog_of_one_step_does_not_delay_others(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.place("o2")
     shop.store.sql("UPDATE step_runs SET step = 'label', part = 1 WHERE order_id = 'o2'")
@@ -123,7 +123,7 @@ def test_backlog_of_one_step_does_not_delay_others(shop: PostgresShop) -> None:
     assert sent.pairs == [("label", "o2")]
 
 
-def test_requeues_orphans_despite_backlog(shop: PostgresShop) -> None:
+def test_requeues_orphans_despite_backlog(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
     shop.store.sql("DELETE FROM holders")
@@ -131,7 +131,7 @@ def test_requeues_orphans_despite_backlog(shop: PostgresShop) -> None:
     assert [row.state for row in shop.store.runs()] == ["ready"]
 
 
-def test_backs_off_during_broker_or_store_outage(shop: PostgresShop) -> None:
+def test_backs_off_during_broker_or_store_outage(shop: PostgresPipeline) -> None:
     shop.place("o1")
     expedite_runs(shop)
     sent = WakeUpRecorder()
@@ -155,7 +155,7 @@ def test_backs_off_during_broker_or_store_outage(shop: PostgresShop) -> None:
     assert sent.pairs == [("risk", "o1")]
 
 
-def test_resends_wakeups_after_publish_failure(shop: PostgresShop) -> None:
+def test_resends_wakeups_after_publish_failure(shop: PostgresPipeline) -> None:
     shop.place("o1")
     expedite_runs(shop)
     sent = WakeUpRecorder()
@@ -168,7 +168,7 @@ def test_resends_wakeups_after_publish_failure(shop: PostgresShop) -> None:
     assert sent.pairs == [("risk", "o1")]
 
 
-def test_deletes_long_expired_lease_owners(shop: PostgresShop) -> None:
+def test_deletes_long_expired_lease_owners(shop: PostgresPipeline) -> None:
     shop.store.register("old", HOUR)
     shop.store.sql("UPDATE holders SET expires_at = clock_timestamp() - interval '2 h'")
     relay(shop, WakeUpRecorder()).poll()
@@ -191,7 +191,7 @@ def test_empty_batch_does_not_contact_broker() -> None:
     assert logs == []
 
 
-def test_sleeps_until_next_job_is_due(shop: PostgresShop) -> None:
+def test_sleeps_until_next_job_is_due(shop: PostgresPipeline) -> None:
     instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener())
     assert instance._next_pause_s() == MAX_SLEEP_S, "there is nothing to do"
     shop.store.enqueue_missing([DesiredJob(JobKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
@@ -202,7 +202,7 @@ def test_sleeps_until_next_job_is_due(shop: PostgresShop) -> None:
     assert instance._next_pause_s() < 0.01, "something is due"
 
 
-def test_keeps_polling_while_a_job_is_claimed(shop: PostgresShop) -> None:
+def test_keeps_polling_while_a_job_is_claimed(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
     assert (
@@ -213,7 +213,7 @@ def test_keeps_polling_while_a_job_is_claimed(shop: PostgresShop) -> None:
     )
 
 
-def test_sends_wakeups_without_append_notifications(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sends_wakeups_without_append_notifications(shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "MAX_SLEEP_S", 0.01)
     sent = WakeUpRecorder()
     instance = Relay(

@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.kit.shop.shop import PostgresShop, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, step_once
 from tests.kit.worker_fakes import FakeBreakers
 
 STEPS = frozenset({Step.NOTIFY, Step.CAPTURE, Step.AUTHORIZE})
@@ -33,7 +33,7 @@ def consumer() -> FakeConsumer:
     return FakeConsumer()
 
 
-def worker_of(shop: PostgresShop, consumer: FakeConsumer, breakers: FakeBreakers) -> StepWorker:
+def worker_of(shop: PostgresPipeline, consumer: FakeConsumer, breakers: FakeBreakers) -> StepWorker:
     return shop.worker(steps=STEPS, breakers=breakers, wakeups=WakeUpQueues(consumer, STEPS, "q.{}".format))
 
 
@@ -42,7 +42,7 @@ def pause(worker: StepWorker, *steps: Step) -> None:
     step_once(worker)
 
 
-def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresShop, consumer: FakeConsumer) -> None:
+def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresPipeline, consumer: FakeConsumer) -> None:
     breakers = FakeBreakers("mail")
     worker = worker_of(shop, consumer, breakers)
     pause(worker, Step.CAPTURE, Step.LABEL)
@@ -57,7 +57,7 @@ def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresSh
     assert consumer.paused == set()
 
 
-def test_queue_resumes_only_when_neither_paused_nor_limited(shop: PostgresShop, consumer: FakeConsumer) -> None:
+def test_queue_resumes_only_when_neither_paused_nor_limited(shop: PostgresPipeline, consumer: FakeConsumer) -> None:
     breakers = FakeBreakers("payment")
     worker = worker_of(shop, consumer, breakers)
     pause(worker, Step.CAPTURE)

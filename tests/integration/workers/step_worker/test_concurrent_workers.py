@@ -5,8 +5,8 @@ from datetime import timedelta
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.process import stock_stream
 from orderwright.domain.stock import StockReceived
-from tests.kit.examples import NOON
-from tests.kit.shop.shop import PostgresShop, drive, loop_until, running_workers
+from tests.kit.orders import NOON
+from tests.kit.shop.pipeline import PostgresPipeline, drive, loop_until, running_workers
 from tests.kit.waiting import await_that
 
 COUNT_LOCK_WAITERS = (
@@ -15,7 +15,7 @@ COUNT_LOCK_WAITERS = (
 )
 
 
-def test_two_workers_that_are_woken_for_the_same_orders_close_each_once(shop: PostgresShop) -> None:
+def test_two_workers_that_are_woken_for_the_same_orders_close_each_once(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(60)]
@@ -33,7 +33,7 @@ def test_two_workers_that_are_woken_for_the_same_orders_close_each_once(shop: Po
     assert sorted(set(shop.settled)) == sorted(orders)
 
 
-def test_two_workers_allocate_same_sku_without_conflicts(shop: PostgresShop) -> None:
+def test_two_workers_allocate_same_sku_without_conflicts(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     first_orders, second_orders = [f"m{number}" for number in range(40)], [f"y{number}" for number in range(40)]
@@ -48,7 +48,7 @@ def test_two_workers_allocate_same_sku_without_conflicts(shop: PostgresShop) -> 
     assert shop.stock("cup").on_hand == 1_000 - 240
 
 
-def test_allocation_waits_for_concurrent_stock_change(shop: PostgresShop) -> None:
+def test_allocation_waits_for_concurrent_stock_change(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -69,7 +69,7 @@ def test_allocation_waits_for_concurrent_stock_change(shop: PostgresShop) -> Non
     assert shop.stock("cup").on_hand == 1_005 - 3
 
 
-def test_two_workers_do_not_overallocate_scarce_stock(shop: PostgresShop) -> None:
+def test_two_workers_do_not_overallocate_scarce_stock(shop: PostgresPipeline) -> None:
     shop.receive("cup", 30)
     shop.receive("pot")
     orders = [f"o{number}" for number in range(20)]
@@ -85,7 +85,7 @@ def test_two_workers_do_not_overallocate_scarce_stock(shop: PostgresShop) -> Non
     assert (stock.allocated, stock.backordered, len(stock.backorders)) == (0, 30, 10)
 
 
-def test_orders_of_killed_worker_are_taken_over(shop: PostgresShop) -> None:
+def test_orders_of_killed_worker_are_taken_over(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(10)]
@@ -103,7 +103,7 @@ def test_orders_of_killed_worker_are_taken_over(shop: PostgresShop) -> None:
     assert shop.stock("cup").on_hand == 1_000 - 30
 
 
-def test_suspended_worker_is_fenced_after_takeover(shop: PostgresShop) -> None:
+def test_suspended_worker_is_fenced_after_takeover(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")

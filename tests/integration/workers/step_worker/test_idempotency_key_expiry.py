@@ -5,17 +5,17 @@ from datetime import timedelta
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.process import Policy, StepFailed
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 
 
-def stock_up(shop: PostgresShop) -> None:
+def stock_up(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1", "o2")
 
 
 def test_unknown_capture_after_key_expiry_is_dead_lettered(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     shop.policy = Policy(key_window=timedelta(0))
     stock_up(shop)
@@ -35,7 +35,7 @@ def test_unknown_capture_after_key_expiry_is_dead_lettered(
     assert captured_order != dead_letter.order_id
 
 
-def test_capture_found_by_lookup_after_key_expiry_is_accepted(shop: PostgresShop) -> None:
+def test_capture_found_by_lookup_after_key_expiry_is_accepted(shop: PostgresPipeline) -> None:
     shop.policy = Policy(key_window=timedelta(0))
     stock_up(shop)
 

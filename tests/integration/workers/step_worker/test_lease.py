@@ -13,7 +13,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.lease import WorkerLease
 from tests.kit.shop.faulty_stores import BEFORE
-from tests.kit.shop.shop import PostgresShop, drive, loop_until, running_workers, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
 
 SECOND = timedelta(seconds=1)
@@ -135,7 +135,7 @@ def test_renewal_result_of_previous_lease_is_ignored() -> None:
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'orderwright beacon'",
     ],
 )
-def test_a_worker_that_lost_its_lease_starts_over_and_finishes(shop: PostgresShop, loss: str) -> None:
+def test_a_worker_that_lost_its_lease_starts_over_and_finishes(shop: PostgresPipeline, loss: str) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(5)]
@@ -151,7 +151,7 @@ def test_a_worker_that_lost_its_lease_starts_over_and_finishes(shop: PostgresSho
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
 
 
-def test_results_under_lost_lease_are_not_written(shop: PostgresShop) -> None:
+def test_results_under_lost_lease_are_not_written(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
@@ -168,7 +168,7 @@ def test_results_under_lost_lease_are_not_written(shop: PostgresShop) -> None:
 
 
 def test_shutdown_finishes_active_calls_and_releases_other_jobs(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
@@ -193,7 +193,7 @@ def test_shutdown_finishes_active_calls_and_releases_other_jobs(
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
-def test_shutdown_respects_grace_period_when_store_is_down(shop: PostgresShop) -> None:
+def test_shutdown_respects_grace_period_when_store_is_down(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker(grace=timedelta(milliseconds=500))
     with running_workers(worker) as drained:
@@ -204,7 +204,7 @@ def test_shutdown_respects_grace_period_when_store_is_down(shop: PostgresShop) -
     assert drained == [False]
 
 
-def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresShop) -> None:
+def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresPipeline) -> None:
     shop.place("o1")
     unblock = threading.Event()
     worker = shop.worker(grace=timedelta(milliseconds=200))
@@ -218,7 +218,7 @@ def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresShop) -> 
     unblock.set()
 
 
-def test_shutdown_succeeds_before_registration(shop: PostgresShop) -> None:
+def test_shutdown_succeeds_before_registration(shop: PostgresPipeline) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
     with running_workers(worker) as drained:
@@ -226,7 +226,7 @@ def test_shutdown_succeeds_before_registration(shop: PostgresShop) -> None:
     assert drained == [True]
 
 
-def test_shutdown_retries_failed_release(shop: PostgresShop) -> None:
+def test_shutdown_retries_failed_release(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.store.faults.queued["release"] = [BEFORE, BEFORE]
@@ -236,7 +236,7 @@ def test_shutdown_retries_failed_release(shop: PostgresShop) -> None:
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
-def test_worker_backs_off_while_store_is_unavailable(shop: PostgresShop) -> None:
+def test_worker_backs_off_while_store_is_unavailable(shop: PostgresPipeline) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
     with capture_logs() as logs, running_workers(worker):
@@ -246,7 +246,7 @@ def test_worker_backs_off_while_store_is_unavailable(shop: PostgresShop) -> None
     assert {entry["log_level"] for entry in logs if entry["event"] == "store unavailable"} == {"warning"}
 
 
-def test_shutdown_does_not_start_claimed_jobs(shop: PostgresShop) -> None:
+def test_shutdown_does_not_start_claimed_jobs(shop: PostgresPipeline) -> None:
     shop.place("o1")
     first = shop.worker(steps=frozenset({Step.RISK}))
     shop.wake(first, "o1")

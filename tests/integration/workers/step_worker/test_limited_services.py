@@ -14,14 +14,14 @@ from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.service_calls import CallDispatcher
-from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import BlockingGateway, FakeBreakers, ResultRecorder, email, rows
 
 NO_DELAY = timedelta(0)
 
 
-def test_limited_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> None:
+def test_limited_step_is_not_started_and_gets_no_wakeups(shop: PostgresPipeline) -> None:
     shop.place("o1", "o2")
     breakers = FakeBreakers("payment")
     worker = shop.worker(sweep=NO_DELAY, breakers=breakers)
@@ -50,7 +50,7 @@ class LimitedAfterRefresh(FakeBreakers):
         self.now_limited.add("risk")
 
 
-def test_worker_refreshes_breakers_before_claiming(shop: PostgresShop) -> None:
+def test_worker_refreshes_breakers_before_claiming(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker(breakers=LimitedAfterRefresh())
     shop.wake(worker, "o1")
@@ -59,7 +59,7 @@ def test_worker_refreshes_breakers_before_claiming(shop: PostgresShop) -> None:
 
 
 def test_grants_claim_oldest_jobs_and_surplus_is_returned(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     breakers = FakeBreakers("risk", grants=2)
     for order_id in ("o1", "o2", "o3"):
@@ -77,7 +77,7 @@ def test_grants_claim_oldest_jobs_and_surplus_is_returned(
     assert (len(shop.world.calls), breakers.returned) == (3, 4)
 
 
-def test_job_rejected_by_breaker_is_parked_without_using_an_attempt(shop: PostgresShop) -> None:
+def test_job_rejected_by_breaker_is_parked_without_using_an_attempt(shop: PostgresPipeline) -> None:
     shop.place("o1")
     breakers = FakeBreakers()
     breakers.rejecting = {"risk"}
@@ -90,7 +90,7 @@ def test_job_rejected_by_breaker_is_parked_without_using_an_attempt(shop: Postgr
     assert breakers.reports[0] == ("risk", "o1", None)
 
 
-def test_failures_while_breaker_is_not_closed_use_no_attempts(shop: PostgresShop) -> None:
+def test_failures_while_breaker_is_not_closed_use_no_attempts(shop: PostgresPipeline) -> None:
     shop.place("o1")
     breakers = FakeBreakers("risk", grants=1)
     worker = shop.worker(sweep=NO_DELAY, breakers=breakers)
@@ -116,7 +116,7 @@ class UnlimitedTokens:
     def return_unused(self, dependency: str, count: int, rate: float) -> None: ...
 
 
-def test_failure_under_configured_rate_limit_uses_an_attempt(shop: PostgresShop) -> None:
+def test_failure_under_configured_rate_limit_uses_an_attempt(shop: PostgresPipeline) -> None:
     shop.place("o1")
     limiter = RateLimiter(AllClosed(), UnlimitedTokens())
     limiter.set_rates({"risk": 5.0})
@@ -128,7 +128,7 @@ def test_failure_under_configured_rate_limit_uses_an_attempt(shop: PostgresShop)
     assert rows(shop, Step.RISK) == [("ready", 1, None)]
 
 
-def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresShop) -> None:
+def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [RateLimited("429", retry_after_s=600.0)]
@@ -138,7 +138,7 @@ def test_retry_after_delays_job_without_using_an_attempt(shop: PostgresShop) -> 
     assert row.due_at - shop.store.now() > timedelta(seconds=500)
 
 
-def test_retries_over_budget_use_no_attempts(shop: PostgresShop) -> None:
+def test_retries_over_budget_use_no_attempts(shop: PostgresPipeline) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
     worker = shop.worker(retry_floor=2, retry_share=0.0, steps=frozenset({Step.RISK}))
@@ -158,7 +158,7 @@ def gate() -> Iterator[threading.Event]:
     gate.set()
 
 
-def test_hung_service_does_not_starve_other_services(shop: PostgresShop, gate: threading.Event) -> None:
+def test_hung_service_does_not_starve_other_services(shop: PostgresPipeline, gate: threading.Event) -> None:
     shop.receive("cup", 10_000)
     shop.receive("pot", 10_000)
     orders = [f"o{number}" for number in range(40)]
@@ -183,7 +183,7 @@ def test_hung_service_does_not_starve_other_services(shop: PostgresShop, gate: t
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
 
 
-def test_hung_call_has_unknown_outcome_and_thread_is_replaced(shop: PostgresShop, gate: threading.Event) -> None:
+def test_hung_call_has_unknown_outcome_and_thread_is_replaced(shop: PostgresPipeline, gate: threading.Event) -> None:
     shop.place("o1", "o2")
     shop.world.after_call[outside.AssessRisk] = lambda: gate.wait(60)
     worker = shop.worker(threads=1, call_limit=timedelta(milliseconds=300), steps=frozenset({Step.RISK}))

@@ -18,10 +18,10 @@ from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import CallResult, Mailbox
 from orderwright.workers.step_worker.service_calls import CallDispatcher
 from orderwright.workers.step_worker.settings import WorkerSettings
-from tests.kit.examples import NOON
 from tests.kit.memory.breakers import MemoryBreakers
 from tests.kit.memory.store import MemoryStore
-from tests.kit.shop.shop import RecordingGateway, new_order_request
+from tests.kit.orders import NOON
+from tests.kit.shop.pipeline import RecordingGateway, new_order_request
 
 BAD = ("bad-1", "bad-2")
 ORDER_INTERVAL_S = 60.0

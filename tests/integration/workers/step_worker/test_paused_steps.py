@@ -5,13 +5,13 @@ from datetime import timedelta
 
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, step_once
 from tests.kit.worker_fakes import rows
 
 NO_DELAY = timedelta(0)
 
 
-def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> None:
+def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresPipeline) -> None:
     shop.place("o1", "o2")
     worker = shop.worker(sweep=NO_DELAY, paused=frozenset({Step.AUTHORIZE}))
     wakeups: list[tuple[str, str]] = []
@@ -33,7 +33,7 @@ def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> N
     assert sum(step == Step.AUTHORIZE for step, _ in wakeups) == 2
 
 
-def test_step_resumes_after_settings_change(shop: PostgresShop) -> None:
+def test_step_resumes_after_settings_change(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker(sweep=NO_DELAY, paused=frozenset(Step))
     expedite_runs(shop)

@@ -15,7 +15,7 @@ from orderwright.domain import outside
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.relay.relay import Relay
-from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import FakeBreakers
 
@@ -23,7 +23,7 @@ NO_DELAY = timedelta(0)
 MAKE_OVERDUE = "due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'"
 
 
-def crash(shop: PostgresShop, *orders: str, times: int = 2) -> None:
+def crash(shop: PostgresPipeline, *orders: str, times: int = 2) -> None:
     """Simulate workers that crash while holding the runs of these orders."""
     for _ in range(times):
         holder = shop.store.register("doomed", timedelta(hours=1))
@@ -33,7 +33,7 @@ def crash(shop: PostgresShop, *orders: str, times: int = 2) -> None:
         expedite_runs(shop)
 
 
-def test_suspected_job_waits_for_in_flight_jobs_to_finish(shop: PostgresShop) -> None:
+def test_suspected_job_waits_for_in_flight_jobs_to_finish(shop: PostgresPipeline) -> None:
     shop.place("good")
     worker = shop.worker(threads=1, sweep=NO_DELAY, steps=frozenset({Step.RISK}))
     calling, unblock = threading.Event(), threading.Event()
@@ -57,7 +57,7 @@ def test_suspected_job_waits_for_in_flight_jobs_to_finish(shop: PostgresShop) ->
         await_that(lambda: "RiskAssessed" in shop.event_types("late"), "normal work resumes")
 
 
-def test_suspected_jobs_execute_one_at_a_time(shop: PostgresShop) -> None:
+def test_suspected_jobs_execute_one_at_a_time(shop: PostgresPipeline) -> None:
     shop.place("s1", "s2", "s3", "other")
     crash(shop, "s1", "s2", "s3")
     worker = shop.worker(sweep=NO_DELAY, steps=frozenset({Step.RISK}))
@@ -72,7 +72,7 @@ def test_suspected_jobs_execute_one_at_a_time(shop: PostgresShop) -> None:
     assert {len(held) for held in snapshots if held & {"s1", "s2", "s3"}} <= {0, 1}
 
 
-def test_suspected_job_probes_breaker_when_no_other_job_waits(shop: PostgresShop) -> None:
+def test_suspected_job_probes_breaker_when_no_other_job_waits(shop: PostgresPipeline) -> None:
     shop.place("bad")
     crash(shop, "bad")
     breakers = FakeBreakers("risk")
@@ -84,7 +84,7 @@ def test_suspected_job_probes_breaker_when_no_other_job_waits(shop: PostgresShop
         assert len(worker.loop.in_flight) <= 1
 
 
-def test_crash_count_resets_when_worker_survives(shop: PostgresShop) -> None:
+def test_crash_count_resets_when_worker_survives(shop: PostgresPipeline) -> None:
     shop.place("s1")
     crash(shop, "s1")
     worker = shop.worker(sweep=NO_DELAY)
@@ -96,7 +96,7 @@ def test_crash_count_resets_when_worker_survives(shop: PostgresShop) -> None:
     assert (row.crashes, row.attempts) == (0, 1)
 
 
-def test_job_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None:
+def test_job_is_dead_lettered_after_too_many_crashes(shop: PostgresPipeline) -> None:
     shop.place("s1")
     crash(shop, "s1", times=MAX_CRASHES + 1)
     drive(shop, lambda: bool(shop.store.dead_letters()), shop.worker(sweep=NO_DELAY))
@@ -107,7 +107,7 @@ def test_job_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None
 
 
 @contextmanager
-def crashing_workers(shop: PostgresShop, mode: str) -> Iterator["subprocess.Popen[str]"]:
+def crashing_workers(shop: PostgresPipeline, mode: str) -> Iterator["subprocess.Popen[str]"]:
     """Start the crashing-worker launcher in its own process group. It forks one worker per input line."""
     command = [sys.executable, "-m", "tests.integration.workers.step_worker.crashing_workers", shop.store._dsn, mode]
     pipe, devnull = subprocess.PIPE, subprocess.DEVNULL
@@ -124,7 +124,7 @@ def spawn_worker(process: "subprocess.Popen[str]", count: int = 1) -> None:
     process.stdin.flush()
 
 
-def test_poison_order_does_not_affect_other_orders(shop: PostgresShop) -> None:
+def test_poison_order_does_not_affect_other_orders(shop: PostgresPipeline) -> None:
     healthy = [f"o{number}" for number in range(49)]
     shop.place("poison", *healthy)
     expedite_runs(shop)
@@ -142,7 +142,7 @@ def test_poison_order_does_not_affect_other_orders(shop: PostgresShop) -> None:
     assert {(row.attempts, row.crashes) for row in shop.store.runs() if row.key.order_id != "poison"} == {(0, 0)}
 
 
-def test_the_work_of_a_killed_process_is_taken_over_within_a_second(shop: PostgresShop) -> None:
+def test_the_work_of_a_killed_process_is_taken_over_within_a_second(shop: PostgresPipeline) -> None:
     """Use the median of three measurements to tolerate a busy machine."""
     successor = shop.worker(sweep=timedelta(hours=1), steps=frozenset({Step.RISK}))
     step_once(successor)  # after the initial sweep, it only reacts to wake-ups
@@ -151,7 +151,7 @@ def test_the_work_of_a_killed_process_is_taken_over_within_a_second(shop: Postgr
     assert elapsed_s[1] < 1.0
 
 
-def _take_over(shop: PostgresShop, process: "subprocess.Popen[str]", order_id: str) -> float:
+def _take_over(shop: PostgresPipeline, process: "subprocess.Popen[str]", order_id: str) -> float:
     """Return the seconds from killing the order's worker until another worker completes the run."""
     shop.place(order_id)
     expedite_runs(shop)
@@ -171,7 +171,7 @@ def _take_over(shop: PostgresShop, process: "subprocess.Popen[str]", order_id: s
     return elapsed_s
 
 
-def test_job_that_crashes_dead_lettering_is_quarantined_without_loading(shop: PostgresShop) -> None:
+def test_job_that_crashes_dead_lettering_is_quarantined_without_loading(shop: PostgresPipeline) -> None:
     shop.place("bad", "good")
     shop.store.sql(f"UPDATE step_runs SET crashes = {MAX_CRASHES + 4}, {MAKE_OVERDUE} WHERE order_id = 'bad'")
     worker = shop.worker(sweep=NO_DELAY)

@@ -17,7 +17,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.core.jobs import Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.kit.shop.faulty_stores import AFTER, BEFORE, FaultyMemory
-from tests.kit.shop.shop import RecordingGateway, Shop, loop_until, step_once
+from tests.kit.shop.pipeline import InProcessPipeline, RecordingGateway, loop_until, step_once
 
 ORDERS = ("o1", "o2", "o3")
 REQUEST_TYPES = (
@@ -63,7 +63,7 @@ class FaultyGateway(RecordingGateway):
 def test_all_orders_complete_under_random_faults(
     store: dict[str, list[str | None]], world: dict[type[Request], list[str]], batch: int, divided: bool
 ) -> None:
-    shop = Shop(FaultyMemory(), FaultyGateway())
+    shop = InProcessPipeline(FaultyMemory(), FaultyGateway())
     shop.receive("cup", 9)
     shop.receive("pot", 3)
     shop.place(*ORDERS)
@@ -85,7 +85,7 @@ def test_all_orders_complete_under_random_faults(
         assert (shop.untracked_runs(worker), worker.loop.batch.orders) == ([], {})
 
 
-def _workers(shop: Shop[FaultyMemory, FaultyGateway], batch: int, divided: bool) -> list[StepWorker]:
+def _workers(shop: InProcessPipeline[FaultyMemory, FaultyGateway], batch: int, divided: bool) -> list[StepWorker]:
     common: dict[str, Any] = {
         "batch": batch,
         "sweep": timedelta(0),

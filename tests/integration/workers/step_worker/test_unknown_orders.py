@@ -9,7 +9,7 @@ from orderwright.application.ports.messaging import Inbound
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.waiting import await_that
 
 WAKEUP = Inbound(queue="ow_risk", body=b"{}")
@@ -55,6 +55,6 @@ def test_full_check_queue_does_not_block(backend: FakeBackend) -> None:
     assert handler._wakeups.qsize() == 100
 
 
-def test_orders_without_events_are_unknown(shop: PostgresShop) -> None:
+def test_orders_without_events_are_unknown(shop: PostgresPipeline) -> None:
     shop.place("o1")
     assert PostgresDeadLetters(shop.store).unknown_orders(["o2", "o1", "o3"]) == ["o2", "o3"]

@@ -17,8 +17,8 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorkerMetrics
 from orderwright.infrastructure.postgres import restores
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
-from tests.kit.examples import an_order
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.orders import an_order
+from tests.kit.shop.pipeline import drive, order_placed_request
 
 WAREHOUSES = tuple(Warehouse(id=name, countries=(name,)) for name in ("DE", "FR", "IT", "NO"))
 EXTERNAL = WarehouseSetup(sender="service", own_service=True)

@@ -8,11 +8,11 @@ from structlog.testing import capture_logs
 
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.worker import ThreadDied, WorkerStuck
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.waiting import await_that
 
 
-def test_unexpected_loop_error_stops_worker(shop: PostgresShop) -> None:
+def test_unexpected_loop_error_stops_worker(shop: PostgresPipeline) -> None:
     worker = shop.worker()
 
     def broken() -> None:
@@ -24,7 +24,7 @@ def test_unexpected_loop_error_stops_worker(shop: PostgresShop) -> None:
 
 
 @pytest.mark.parametrize("thread", ["lease", "call"])
-def test_failed_thread_stops_worker(shop: PostgresShop, thread: str) -> None:
+def test_failed_thread_stops_worker(shop: PostgresPipeline, thread: str) -> None:
     short_lease = timedelta(milliseconds=300)  # triggers a prompt renewal; the other case must not lose its lease
     worker = shop.worker(threads=1, lease=short_lease if thread == "lease" else timedelta(minutes=1))
 
@@ -41,7 +41,7 @@ def test_failed_thread_stops_worker(shop: PostgresShop, thread: str) -> None:
         worker.run()
 
 
-def test_stuck_loop_stops_worker_and_logs_stack_trace(shop: PostgresShop) -> None:
+def test_stuck_loop_stops_worker_and_logs_stack_trace(shop: PostgresPipeline) -> None:
     unblock = threading.Event()
     shop.store.faults.blocked["claim"] = unblock
     worker = shop.worker(stuck_after=timedelta(milliseconds=100))

@@ -15,18 +15,18 @@ from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
-from tests.kit.shop.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
+from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.kit.waiting import await_that
 
 STORE_METHODS = ["append", "claim", "claim_due", "transaction", "release_untracked", "register"]
 
 
-def cancel(shop: PostgresShop, order_id: str = "o1") -> None:
+def cancel(shop: PostgresPipeline, order_id: str = "o1") -> None:
     shop.handler.execute(CancelOrder(order_id), key=f"cancel-{order_id}", actor="ada")
 
 
 @pytest.mark.parametrize("threads", [0, 4])
-def test_an_order_goes_from_acceptance_to_close(shop: PostgresShop, threads: int) -> None:
+def test_an_order_goes_from_acceptance_to_close(shop: PostgresPipeline, threads: int) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -42,7 +42,7 @@ def test_an_order_goes_from_acceptance_to_close(shop: PostgresShop, threads: int
 
 
 def test_authorization_that_completes_after_cancellation_is_voided(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     shop.receive("cup")
     shop.receive("pot")
@@ -60,7 +60,7 @@ def test_authorization_that_completes_after_cancellation_is_voided(
 
 
 def test_response_during_hold_is_recorded_and_order_waits_for_release(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     shop.receive("cup")
     shop.receive("pot")
@@ -75,7 +75,7 @@ def test_response_during_hold_is_recorded_and_order_waits_for_release(
     assert shop.world.captures() == {"o1+1": 1}
 
 
-def test_fenced_worker_writes_nothing_and_releases_jobs(shop: PostgresShop) -> None:
+def test_fenced_worker_writes_nothing_and_releases_jobs(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -96,7 +96,7 @@ def test_fenced_worker_writes_nothing_and_releases_jobs(shop: PostgresShop) -> N
 @pytest.mark.parametrize("when", [BEFORE, AFTER])
 @pytest.mark.parametrize("nth", range(3))
 def test_lost_store_response_causes_no_duplicate_effect_or_leaked_job(
-    shop: PostgresShop, name: str, when: str, nth: int
+    shop: PostgresPipeline, name: str, when: str, nth: int
 ) -> None:
     shop.receive("cup")
     shop.receive("pot")
@@ -110,7 +110,7 @@ def test_lost_store_response_causes_no_duplicate_effect_or_leaked_job(
     assert (shop.stock("cup").on_hand, shop.stock("cup").allocated) == (994, 0)
 
 
-def test_repeated_store_failures_only_delay_orders(shop: PostgresShop) -> None:
+def test_repeated_store_failures_only_delay_orders(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(8)]
@@ -124,7 +124,7 @@ def test_repeated_store_failures_only_delay_orders(shop: PostgresShop) -> None:
     assert shop.untracked_runs(worker) == []
 
 
-def test_claim_committed_after_client_timeout_is_released(shop: PostgresShop) -> None:
+def test_claim_committed_after_client_timeout_is_released(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker(resync_interval=timedelta(0))
     step_once(worker)
@@ -134,7 +134,7 @@ def test_claim_committed_after_client_timeout_is_released(shop: PostgresShop) ->
     assert shop.untracked_runs(worker) == []
 
 
-def test_sweep_claim_with_lost_response_is_released(shop: PostgresShop) -> None:
+def test_sweep_claim_with_lost_response_is_released(shop: PostgresPipeline) -> None:
     shop.place("o1")
     expedite_runs(shop)
     worker = shop.worker(sweep=timedelta(0))
@@ -145,7 +145,7 @@ def test_sweep_claim_with_lost_response_is_released(shop: PostgresShop) -> None:
     assert shop.untracked_runs(worker) == []
 
 
-def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
+def test_unreachable_service_uses_no_attempts(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Unavailable("no route")] * 7
@@ -156,7 +156,7 @@ def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
 
 
 def test_job_is_dead_lettered_after_last_attempt(
-    shop: PostgresShop,
+    shop: PostgresPipeline,
 ) -> None:
     shop.place("o1")
     worker = shop.worker()
@@ -171,7 +171,7 @@ def test_job_is_dead_lettered_after_last_attempt(
     assert [row.state for row in shop.store.runs()] == ["dead"]
 
 
-def test_retry_after_is_respected(shop: PostgresShop) -> None:
+def test_retry_after_is_respected(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Transient("429", retry_after_s=600.0)]
@@ -181,7 +181,7 @@ def test_retry_after_is_respected(shop: PostgresShop) -> None:
     assert timedelta(seconds=500) < row.due_at - shop.store.now()
 
 
-def test_poison_error_is_dead_lettered_immediately(shop: PostgresShop) -> None:
+def test_poison_error_is_dead_lettered_immediately(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
@@ -190,7 +190,7 @@ def test_poison_error_is_dead_lettered_immediately(shop: PostgresShop) -> None:
     assert len(shop.world.calls) == 1
 
 
-def test_unknown_outcome_triggers_status_lookup_with_same_key(shop: PostgresShop) -> None:
+def test_unknown_outcome_triggers_status_lookup_with_same_key(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -205,7 +205,7 @@ def test_unknown_outcome_triggers_status_lookup_with_same_key(shop: PostgresShop
     assert shop.world.captures() == {"o1+1": 1}
 
 
-def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresShop) -> None:
+def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Transient("\x00\ud800\x1b[2J"), Poison("\x00\ud800" * 5_000)]
@@ -215,7 +215,7 @@ def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresShop) -> None:
     assert "StepFailed" in shop.event_types("o1")
 
 
-def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -> None:
+def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.world.faults[outside.AuthorizePayment] = [OutcomeUnknown("lost")] * 9
     worker = shop.worker(retry=RetryPolicy(attempts=1))
@@ -224,7 +224,7 @@ def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -
     assert shop.event_types("o1")[-2:] == ["OutcomeUnknown", "StepFailed"]
 
 
-def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
+def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresPipeline) -> None:
     shop.store.enqueue_missing([DesiredJob(JobKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
@@ -233,7 +233,7 @@ def test_a_job_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresSh
     assert shop.store.read_all(after=0) == []
 
 
-def test_duplicate_late_and_unknown_wakeups_have_no_effect(shop: PostgresShop) -> None:
+def test_duplicate_late_and_unknown_wakeups_have_no_effect(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -248,7 +248,7 @@ def test_duplicate_late_and_unknown_wakeups_have_no_effect(shop: PostgresShop) -
     assert shop.store.dead_letters() == []
 
 
-def test_wakeup_is_acknowledged_only_after_claim(shop: PostgresShop) -> None:
+def test_wakeup_is_acknowledged_only_after_claim(shop: PostgresPipeline) -> None:
     shop.place("o1")
     worker = shop.worker()
     step_once(worker)
@@ -261,7 +261,7 @@ def test_wakeup_is_acknowledged_only_after_claim(shop: PostgresShop) -> None:
     assert shop.settled == ["o1"]
 
 
-def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresShop) -> None:
+def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresPipeline) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
     worker = shop.worker()
@@ -274,7 +274,7 @@ def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresS
     drive(shop, lambda: sorted(shop.settled) == orders)
 
 
-def test_sweep_finds_jobs_without_wakeup(shop: PostgresShop) -> None:
+def test_sweep_finds_jobs_without_wakeup(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -286,7 +286,7 @@ def test_sweep_finds_jobs_without_wakeup(shop: PostgresShop) -> None:
     assert shop.settled == []
 
 
-def test_backlog_without_wakeups_is_processed_without_pauses(shop: PostgresShop) -> None:
+def test_backlog_without_wakeups_is_processed_without_pauses(shop: PostgresPipeline) -> None:
     orders = [f"o{number}" for number in range(24)]
     shop.receive("cup")
     shop.receive("pot")
@@ -305,7 +305,7 @@ class DisconnectableWakeUps(UnfilteredWakeUps):
         return not self.disconnected
 
 
-def test_disconnected_worker_claims_jobs_marked_as_woken(shop: PostgresShop) -> None:
+def test_disconnected_worker_claims_jobs_marked_as_woken(shop: PostgresPipeline) -> None:
     shop.place("o1")
     wakeups = DisconnectableWakeUps()
     worker = shop.worker(sweep=timedelta(0), wakeups=wakeups)
@@ -317,7 +317,7 @@ def test_disconnected_worker_claims_jobs_marked_as_woken(shop: PostgresShop) -> 
         step_once(worker)
 
 
-def test_full_sweep_is_repeated_immediately(shop: PostgresShop) -> None:
+def test_full_sweep_is_repeated_immediately(shop: PostgresPipeline) -> None:
     shop.place(*[f"o{number}" for number in range(10)])
     expedite_runs(shop)
     worker = shop.worker(sweep=timedelta(hours=1), batch=2)
@@ -326,7 +326,7 @@ def test_full_sweep_is_repeated_immediately(shop: PostgresShop) -> None:
         step_once(worker)
 
 
-def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresShop) -> None:
+def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(30)]
@@ -343,7 +343,7 @@ def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresShop
 
 
 def test_persistent_conflicts_are_retried_then_dead_lettered(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.receive("cup")
     shop.receive("pot")
@@ -367,7 +367,7 @@ def test_persistent_conflicts_are_retried_then_dead_lettered(
     assert shop.untracked_runs(worker) == []
 
 
-def test_finished_orders_are_evicted_from_memory(shop: PostgresShop) -> None:
+def test_finished_orders_are_evicted_from_memory(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1", "o2", "o3")
@@ -383,7 +383,7 @@ def test_finished_orders_are_evicted_from_memory(shop: PostgresShop) -> None:
     )
 
 
-def test_worker_sends_wakeups_for_steps_it_does_not_handle(shop: PostgresShop) -> None:
+def test_worker_sends_wakeups_for_steps_it_does_not_handle(shop: PostgresPipeline) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")

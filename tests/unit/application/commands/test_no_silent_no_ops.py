@@ -25,7 +25,7 @@ from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain import outside
 from orderwright.domain.order import Service, SettledElsewhere
 from orderwright.domain.personal import CustomerIdentity, Person
-from tests.kit.shop.custom_steps import StepShop
+from tests.kit.shop.shop import Shop
 
 ADDRESS = c.Address(name="Test Customer", street="1 Test Street", city="Oslo", postal_code="0150", country="NO")
 MOVED = structs.replace(ADDRESS, street="2 Test Street")
@@ -110,7 +110,7 @@ REPLACEMENT_TERMS = {"skus": {1: "pot"}, "address": MOVED, "replacement_id": "ot
 class Row:
     """`others` has another value for each field. `flags` names the fields that permit an action and store no data."""
 
-    prepare: Callable[[StepShop], None]
+    prepare: Callable[[Shop], None]
     command: object
     others: dict[str, object] = field(default_factory=dict)
     flags: tuple[str, ...] = ()
@@ -285,7 +285,7 @@ ROWS = [
 
 @pytest.fixture
 def shop():
-    with closing(StepShop()) as shop:
+    with closing(Shop.with_custom_steps()) as shop:
         shop.receive("cup", 20)
         shop.receive("pot", 20)
         yield shop

@@ -7,7 +7,8 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
-from tests.kit.shop.bundles import CUP, BundleShop, sets
+from tests.kit.shop.bundles import CUP, sets
+from tests.kit.shop.shop import Shop
 
 LID = [c.NewLine(sku="lid", quantity=1, amount=700)]
 TRANSFER = {"destination": "south", "delivery": "t1"}
@@ -16,7 +17,7 @@ TRANSFER = {"destination": "south", "delivery": "t1"}
 @pytest.fixture(scope="module")
 def shop():
     """`open` is on the pick list and `shipped` is delivered, each with two sets and a cup. `t1` is in transit."""
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         shop.fill(cup=15, pot=4, lid=1)
         shop.order(sets(2), CUP, order_id="shipped")
         shop.ship("shipped")

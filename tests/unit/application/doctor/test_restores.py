@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.doctor.restores import examine
 from orderwright.domain.process.core.restore import Restore
-from tests.kit.examples import NOON
+from tests.kit.orders import NOON
 
 
 @pytest.mark.parametrize(

@@ -27,7 +27,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.stock import Stock
 from tests.kit import views
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, units
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, units
 
 HOLDER = LeaseOwner(id=1, epoch=100)
 APPROVED = outside.RiskVerdict(decision="approve", score=1)

@@ -24,7 +24,7 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.workers.step_worker.retry_budget import RetryBudget
-from tests.kit.examples import NOON
+from tests.kit.orders import NOON
 
 POLICY = RetryPolicy(attempts=5, base_s=1.0, cap_s=10.0)
 

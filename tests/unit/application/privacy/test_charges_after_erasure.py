@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.application.privacy.customer_orders import obligations
 from orderwright.domain.errors import CommandRefused
-from tests.kit.shop.bundles import CUP, BundleShop
+from tests.kit.shop.bundles import CUP
+from tests.kit.shop.shop import Shop
 
 
 @pytest.fixture
 def shop():
-    with closing(BundleShop()) as shop:
+    with closing(Shop.with_bundle()) as shop:
         shop.fill(cup=5)
         yield shop
 

@@ -13,8 +13,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.reconciliation.ledgers import Difference
-from tests.kit.examples import NOON, eur
 from tests.kit.memory.store import MemoryStore
+from tests.kit.orders import NOON, eur
 
 DAY = timedelta(days=1)
 

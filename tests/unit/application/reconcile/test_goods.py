@@ -21,7 +21,7 @@ from orderwright.domain.reconciliation.transfers import TransferReconciler
 from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.serialization.codec import decode
 from tests.kit.goods.warehouse import Warehouse
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 HISTORIES = json.loads(Path(__file__).with_name("wrong_histories.json").read_text(encoding="utf-8"))
 DAY = timedelta(days=1)
@@ -29,7 +29,7 @@ DAY = timedelta(days=1)
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         yield shop
 
 
@@ -122,7 +122,7 @@ def test_a_closed_order_is_reported_if_it_paid_for_units_that_were_never_planned
         total = structs.replace(event.total, amount=event.total.amount + price)
         return structs.replace(event, lines=(*event.lines, lamp), total=total)
 
-    with closing(ReturnsShop()) as source:
+    with closing(Shop()) as source:
         source.receive("cup", 3)
         source.receive("pot", 1)
         source.submit()

@@ -21,10 +21,10 @@ from orderwright.domain.reconciliation.ledgers import LedgerEntry, keys_of
 from orderwright.domain.returns import ReplacementLinked, ReturnCredited
 from orderwright.domain.streams import category_of, order_id_of
 from tests.kit import return_histories as histories
-from tests.kit.examples import eur
 from tests.kit.memory.stock import MemoryStock
+from tests.kit.orders import eur
 from tests.kit.plugins.seeds import run_seed
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 DAY = timedelta(days=1)
 TABLES = {"authorize": "authorizations", "capture": "captures", "void": "voids", "refund": "refunds"}
@@ -129,7 +129,7 @@ def play(shop, random):
 
 @pytest.fixture
 def shop():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         yield shop
 
 

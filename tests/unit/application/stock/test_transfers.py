@@ -13,14 +13,14 @@ from orderwright.application.reports.stock import stock_rows
 from orderwright.application.stock.transfer_history import TransferHistory
 from orderwright.domain.errors import CommandRefused
 from tests.kit.checker.inventory import transfers_add_up
-from tests.kit.shop.returns import ReturnsShop
+from tests.kit.shop.shop import Shop
 
 WAREHOUSES = ("north", "south", "west")
 
 
 @pytest.fixture
 def sent():
-    with closing(ReturnsShop()) as shop:
+    with closing(Shop()) as shop:
         shop.handler = replace(shop.handler, warehouses=WAREHOUSES)
         shop.differences = []  # what `reconcile` must report in the end
         shop.checks = []  # the warehouses that must have a stock check in the end

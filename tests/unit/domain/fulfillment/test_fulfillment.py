@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
-from tests.kit.examples import CUPS, LATER, NOON, eur, units
 from tests.kit.given_when_then import Spec
+from tests.kit.orders import CUPS, LATER, NOON, eur, units
 
 PARCEL = Spec(fulfillments.DECIDER)
 CREATE = fulfillments.Create(fulfillment_id="o1+1", order_id="o1", warehouse="north", units=(units(CUPS),), at=NOON)

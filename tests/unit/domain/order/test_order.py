@@ -11,8 +11,8 @@ from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.values import Money, OrderLine, Units
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.given_when_then import Spec
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 
 ORDER = Spec(orders.DECIDER)
 PLACED = an_order()

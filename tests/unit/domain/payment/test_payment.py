@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from tests.kit.examples import LATER, NOON, eur
 from tests.kit.given_when_then import Spec
+from tests.kit.orders import LATER, NOON, eur
 
 PAYMENT = Spec(payments.DECIDER)
 START = payments.StartAuthorization(order_id="o1", amount=eur(1000), at=NOON)

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.domain.payment import DECIDER, events
-from tests.kit.examples import LATER, NOON, eur
+from tests.kit.orders import LATER, NOON, eur
 
 AUTHORIZED = (
     events.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(1000), at=NOON),

@@ -18,7 +18,7 @@ from orderwright.domain.process import (
     is_stuck,
 )
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import (
     APPROVED,
     POLICY,

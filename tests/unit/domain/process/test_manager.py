@@ -9,7 +9,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, StepSucceeded, Template, extend, is_stuck
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import (
     APPROVED,
     POLICY,

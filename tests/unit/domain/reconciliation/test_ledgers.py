@@ -18,7 +18,7 @@ from orderwright.domain.reconciliation.ledgers import (
     missing_from_ledger,
     recorded_operations,
 )
-from tests.kit.examples import CUPS, LATER, NOON, eur, units, waiting
+from tests.kit.orders import CUPS, LATER, NOON, eur, units, waiting
 
 KEY = "o1+1:capture:1"
 STARTED = payments.CaptureStarted(key=KEY, ordinal=1, fulfillment_id="o1+1", amount=eur(500), at=NOON)

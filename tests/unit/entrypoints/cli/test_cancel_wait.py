@@ -4,7 +4,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.order_actions import _describe_wait
-from tests.kit.examples import NOON, an_order, eur
+from tests.kit.orders import NOON, an_order, eur
 from tests.kit.views import APPROVED, view_after
 
 AUTHORIZATION_STARTED = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(100), at=NOON)

@@ -9,7 +9,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from tests.kit.contracts.gateways import authorization, capture, label, mail, pick, refund
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.shop import Shop, drive
+from tests.kit.shop.pipeline import InProcessPipeline, drive
 
 
 class InstancePerCall:
@@ -20,7 +20,7 @@ class InstancePerCall:
 
 
 def test_order_completes_with_a_new_instance_for_every_call() -> None:
-    shop = Shop[FaultyMemory, Any](FaultyMemory(), InstancePerCall())
+    shop = InProcessPipeline[FaultyMemory, Any](FaultyMemory(), InstancePerCall())
     try:
         shop.receive("cup")
         shop.receive("pot")

@@ -25,8 +25,8 @@ from orderwright.infrastructure.serialization.codec import (
     event_schemas,
 )
 from orderwright.infrastructure.serialization.upcasters import UPCASTERS
-from tests.kit.examples import OSLO, an_order
 from tests.kit.golden_events import golden
+from tests.kit.orders import OSLO, an_order
 
 
 def schema(name: str) -> int:

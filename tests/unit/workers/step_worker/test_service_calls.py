@@ -19,7 +19,7 @@ from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.service_calls import CallDispatcher, HungCalls
 from orderwright.workers.step_worker.settings import ServiceLimit
-from tests.kit.examples import NOON
+from tests.kit.orders import NOON
 from tests.kit.waiting import await_that
 from tests.kit.worker_fakes import BlockingGateway, ResultRecorder, email, void
 

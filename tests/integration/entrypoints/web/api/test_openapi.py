@@ -12,7 +12,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.dead_letters import create_dead_letters
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.api_server import api_server
 
 # A request that matches the schema can still break a business rule, such as the rule that the amounts add up.

@@ -13,7 +13,7 @@ from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.fixtures.labels import buy, labels  # noqa: F401 - a fixture
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.fixture(autouse=True)

@@ -20,7 +20,7 @@ from orderwright.domain.returns import ReturnStatus
 from orderwright.entrypoints.client.client import ReturnStatusName
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
 from tests.kit.golden_events import golden
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 DOCUMENT = msgspec.json.decode(msgspec.json.encode(openapi_document()))
 SCHEMAS = DOCUMENT["components"]["schemas"]

@@ -9,7 +9,7 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.web.browser import Browser
 from tests.kit.web.users import PASSWORD, add_users, users
 
@@ -50,7 +50,7 @@ def test_access_without_users_requires_the_startup_key_and_a_local_client(dashbo
     assert Browser(dashboard, host="evil.example").get(key).status_code == 401
 
 
-def test_every_route_enforces_its_required_role(shop: PostgresShop, database: str, dashboard: Any) -> None:
+def test_every_route_enforces_its_required_role(shop: PostgresPipeline, database: str, dashboard: Any) -> None:
     shop.place("o1")
     catch_up(database)
     add_users(database, *Role)
@@ -67,7 +67,7 @@ def test_every_route_enforces_its_required_role(shop: PostgresShop, database: st
             assert response.status_code < 500, (role, route.path, response.text)
 
 
-def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresShop, database: str, dashboard: Any) -> None:
+def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresPipeline, database: str, dashboard: Any) -> None:
     shop.place("o1", note="ring twice")
     add_users(database, Role.LOOK, Role.OPERATE)
     viewer, operator = Browser(dashboard), Browser(dashboard)
@@ -87,7 +87,7 @@ def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresShop, data
 
 
 def test_the_customer_filter_treats_an_email_address_like_the_search(
-    shop: PostgresShop, database: str, dashboard: Any
+    shop: PostgresPipeline, database: str, dashboard: Any
 ) -> None:
     add_users(database, Role.LOOK, Role.OPERATE)
     for role, status in (("look", 409), ("operate", 200)):
@@ -177,7 +177,7 @@ def test_sign_in_redirects_only_to_local_pages(database: str, dashboard: Any) ->
         {"Accept": "text/html"},
     ],
 )
-def test_cross_site_posts_are_rejected(shop: PostgresShop, admin: Browser, headers: dict[str, str]) -> None:
+def test_cross_site_posts_are_rejected(shop: PostgresPipeline, admin: Browser, headers: dict[str, str]) -> None:
     shop.place("o1")
     form = {"id": "0" * 32, "reason": "OTHER"}
     assert admin.post("/hold/o1", form, **headers).status_code == 403

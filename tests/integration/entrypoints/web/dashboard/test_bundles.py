@@ -6,9 +6,9 @@ from msgspec.structs import replace
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.process import Policy
 from orderwright.domain.values import OrderLine, by_line
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import Browser, ParsedPage
 
 RECIPE = (Component(sku="pot", quantity=1, name="Teapot"), Component(sku="cup", quantity=2))

@@ -8,7 +8,7 @@ from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 
 

@@ -13,6 +13,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import application, custom_steps
+from tests.kit.orders import order_document
 from tests.kit.web.browser import Browser, ParsedPage
 
 
@@ -55,9 +56,9 @@ def staff(pipeline):
 
 def submit(pipeline, order_id, *tags):
     address = {"name": "Ada Lovelace", "street": "Torstraße 1", "city": "Berlin", "country": "DE"}
-    order = {"order_id": order_id, "currency": "EUR", "shipping": 0, "total": 995, "tags": tags, "ship_to": address}
-    lines = [{"sku": "CUP", "quantity": 1, "amount": 995}]
-    pipeline.client.submit(order | {"lines": lines, "payment": {"token": "tok_visa_4242"}})
+    cup = {"sku": "CUP", "quantity": 1, "amount": 995}
+    order = order_document(order_id, cup, shipping=0, customer_id=None, ship_to=address, token="tok_visa_4242")
+    pipeline.client.submit(order | {"tags": tags})
     pipeline.run_until_idle()
 
 

@@ -6,11 +6,11 @@ from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison
 from orderwright.entrypoints.web.dashboard import dead_letters
 from tests.kit.shop.dead_letters import create_dead_letters
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 from tests.kit.web.browser import Browser
 
 
-def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admin: Browser) -> None:
+def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     assert "nonsense" in admin.page("/dead-letters").text
     assert "No dead letters match" in admin.page("/dead-letters?q=step%3Dcapture").text
@@ -23,7 +23,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admi
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresShop, admin: Browser) -> None:
+def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     page = " ".join(admin.page("/order/o1").text.split())
     assert "Assess the fraud risk failed 1" in page
@@ -31,7 +31,7 @@ def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresShop, admi
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_discarded_dead_letter_can_be_restored(shop: PostgresShop, admin: Browser) -> None:
+def test_discarded_dead_letter_can_be_restored(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     assert "Discarded without a retry" in admin.follow(admin.submit("/dead-letter/1", "/discard/", note="a test order"))
     assert "No dead letters." in admin.page("/dead-letters").text
@@ -42,7 +42,9 @@ def test_discarded_dead_letter_can_be_restored(shop: PostgresShop, admin: Browse
 
 
 @pytest.mark.parametrize(("happened", "event"), [("yes", "Captured"), ("no", "OperationNotDone")])
-def test_operator_resolves_an_unknown_outcome(shop: PostgresShop, admin: Browser, happened: str, event: str) -> None:
+def test_operator_resolves_an_unknown_outcome(
+    shop: PostgresPipeline, admin: Browser, happened: str, event: str
+) -> None:
     create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
     contradictory = admin.review("/dead-letter/1", "/resolve/", happened="no", reference="cap_1", note="checked")
     assert 'id="error-reference"' in contradictory.text
@@ -55,7 +57,7 @@ def test_operator_resolves_an_unknown_outcome(shop: PostgresShop, admin: Browser
     assert event in shop.event_types("o1")
 
 
-def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: PostgresShop, admin: Browser) -> None:
+def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2")
     admin.submit("/dead-letters", "/dead-letters", operation="discard", note="test orders", count="2")
     assert "No dead letters." in admin.page("/dead-letters").text
@@ -70,7 +72,9 @@ def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: Postg
     assert len(shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'")) == 2
 
 
-def test_bulk_operation_runs_in_batches(shop: PostgresShop, admin: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bulk_operation_runs_in_batches(
+    shop: PostgresPipeline, admin: Browser, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(dead_letters, "MAX_BATCH_SIZE", 2)
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2", "o3")
     assert "3 dead letters match" in admin.submit("/dead-letters", "/dead-letters", note="fixed", count="2").text

@@ -7,15 +7,15 @@ from msgspec.structs import replace
 from orderwright.domain import id_encoding, outside
 from orderwright.domain.errors import Poison
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from tests.kit.examples import CUPS
+from tests.kit.orders import CUPS
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 from tests.kit.web.browser import Browser
 
 MARKUP = "'\"><script>x</script>{{ 7 * 7 }}"
 
 
-def test_untrusted_text_is_escaped_on_every_page(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_untrusted_text_is_escaped_on_every_page(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     order_id, sku = id_encoding.encode_id(MARKUP), id_encoding.encode_id(f"{MARKUP}2")
     shop.receive(sku)
     shop.place_lines(order_id, replace(CUPS, sku=sku, name=MARKUP), note=f"\u202e{MARKUP}")

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from orderwright.application.orders.commands import HoldOrder, ReleaseOrder
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
 
 

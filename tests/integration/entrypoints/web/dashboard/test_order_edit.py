@@ -9,9 +9,9 @@ from structlog.testing import capture_logs
 from orderwright import commands
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import ParsedPage
 
 LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7.00"}

@@ -26,21 +26,23 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.dashboard.orders import price_breakdown
 from tests.kit.corpus import document
-from tests.kit.examples import CUPS
+from tests.kit.orders import CUPS
 from tests.kit.postgres.projections import catch_up
 from tests.kit.postgres.stores import make_key_store
 from tests.kit.program import order_line
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 from tests.kit.web.browser import Browser
 
 
-def last_event(shop: PostgresShop, order_id: str, kind: str) -> Any:
+def last_event(shop: PostgresPipeline, order_id: str, kind: str) -> Any:
     """Return the order's latest event of this type."""
     events = [recorded.event for recorded in shop.store.read_orders([order_id])]
     return [event for event in events if type(event).__name__ == kind][-1]
 
 
-def test_order_list_marks_stuck_orders_and_applies_filters(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_order_list_marks_stuck_orders_and_applies_filters(
+    shop: PostgresPipeline, database: str, admin: Browser
+) -> None:
     shop.place("fine", "held")
     shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     catch_up(database)
@@ -53,7 +55,7 @@ def test_order_list_marks_stuck_orders_and_applies_filters(shop: PostgresShop, d
     assert "Unknown stage" in admin.page("/orders?stage=nonsense", 409).text
 
 
-def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_order_list_filters_by_sku(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     shop.place("cups", "held")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
     shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
@@ -67,7 +69,9 @@ def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Bro
     assert "No matching orders" in admin.page("/orders?sku=cu").text
 
 
-def test_email_search_keeps_the_email_address_out_of_the_url(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_email_search_keeps_the_email_address_out_of_the_url(
+    shop: PostgresPipeline, database: str, admin: Browser
+) -> None:
     shop.place("hers", "other")
     [key] = make_key_store(shop.store).get_or_create_keys(
         [CustomerIdentity(customer_id="c-79", email="grace@example.com")]
@@ -83,7 +87,7 @@ def test_email_search_keeps_the_email_address_out_of_the_url(shop: PostgresShop,
 
 
 def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
-    shop: PostgresShop, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
     with Client.connect(database, by="test") as client:
@@ -108,13 +112,13 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
         assert not [text for text in outputs() if "cus_" in text or "PaymentTokenChanged" not in text]
 
 
-def test_order_page_hides_the_customer_id_of_storage_format_1(shop: PostgresShop, admin: Browser) -> None:
+def test_order_page_hides_the_customer_id_of_storage_format_1(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     assert not shop.view("o1").order.placed.person.owner
     assert '"customer": "sealed"' in admin.page("/order/o1").text
 
 
-def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser) -> None:
+def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("dead", "new")
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
     shop.wake(shop.worker(), "dead")
@@ -127,7 +131,7 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser
     assert "Waiting for 1 h to assess the fraud risk: processing is delayed" in admin.page("/order/new").text
 
 
-def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: Runtime, admin: Browser) -> None:
+def test_order_page_shows_an_open_circuit_breaker(shop: PostgresPipeline, runtime: Runtime, admin: Browser) -> None:
     shop.place("o1")
     runtime.breakers.control().force("risk", State.OPEN, duration=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
@@ -135,14 +139,14 @@ def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: R
     assert "they called" in page
 
 
-def test_order_ids_with_special_characters_have_a_page(shop: PostgresShop, admin: Browser) -> None:
+def test_order_ids_with_special_characters_have_a_page(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("2025%2F1", "%231001")
     assert "Order 2025/1" in admin.page("/order/2025/1").text
     assert "Order #1001" in admin.page("/order/%231001").text
     assert "there is no order" in admin.page("/order/none", 409).text
 
 
-def test_hold_and_release_record_actor_and_note(shop: PostgresShop, admin: Browser) -> None:
+def test_hold_and_release_record_actor_and_note(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     held = admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS", note="no such street")
     assert "The order is on hold." in admin.follow(held)
@@ -153,7 +157,7 @@ def test_hold_and_release_record_actor_and_note(shop: PostgresShop, admin: Brows
     assert last_event(shop, "o1", "HoldReleased").by == "web"
 
 
-def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admin: Browser) -> None:
+def test_holds_can_expire_and_are_released_individually(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     admin.submit("/order/o1", "/hold/", reason="OTHER", days="2")
     admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
@@ -165,7 +169,7 @@ def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admi
     assert "On hold (incorrect address)" in admin.page("/order/o1").text
 
 
-def test_a_named_hold_is_released_only_by_its_name(shop: PostgresShop, admin: Browser) -> None:
+def test_a_named_hold_is_released_only_by_its_name(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     admin.submit("/order/o1", "/hold/", reason="OTHER", name="legal")
     admin.submit("/order/o1", "/hold/", reason="OTHER")
@@ -176,14 +180,14 @@ def test_a_named_hold_is_released_only_by_its_name(shop: PostgresShop, admin: Br
     assert not shop.view("o1").order.holds
 
 
-def test_a_listed_hold_does_not_repeat_its_badge(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_a_listed_hold_does_not_repeat_its_badge(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     shop.place("o1")
     admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
     catch_up(database)
     assert "o1 On hold (incorrect address)" in admin.page("/attention").text
 
 
-def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     shop.world.services.behave(transit_ms=86_400_000)
     shop.receive("cup")
     shop.receive("pot")
@@ -200,7 +204,7 @@ def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, databas
     assert "Nothing needs attention" in admin.page("/attention").text
 
 
-def test_resubmitted_form_is_idempotent(shop: PostgresShop, admin: Browser) -> None:
+def test_resubmitted_form_is_idempotent(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     form = {"id": "0" * 32, "reason": "staff", "scope": "lines", "line-1": "1"}
     assert "Cancellation requested" in admin.follow(admin.post("/cancel/o1", form))
@@ -208,7 +212,7 @@ def test_resubmitted_form_is_idempotent(shop: PostgresShop, admin: Browser) -> N
     assert last_event(shop, "o1", "CancellationRequested").units[0].quantity == 1
 
 
-def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin: Browser) -> None:
+def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, admin: Browser) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -238,7 +242,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
 
 
 def test_unpaid_parcel_can_be_marked_paid_elsewhere(
-    shop: PostgresShop, admin: Browser, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     call = shop.world.call
 
@@ -259,7 +263,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
 
 
-def test_address_change_is_validated_and_redacted(shop: PostgresShop, admin: Browser) -> None:
+def test_address_change_is_validated_and_redacted(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     address = {"name": "Grace", "street": "Wall Street 8", "city": "New York", "country": "Nowhere"}
     assert admin.submit("/order/o1", "/address/", **address).status_code == 409
@@ -273,7 +277,7 @@ def test_address_change_is_validated_and_redacted(shop: PostgresShop, admin: Bro
 @pytest.mark.parametrize(
     "text", ["<script>alert(1)</script>", "'\"><img src=x onerror=alert(1)>", "\u202eevil", "{{ 7 * 7 }}" * 80]
 )
-def test_order_note_is_escaped(shop: PostgresShop, admin: Browser, text: str) -> None:
+def test_order_note_is_escaped(shop: PostgresPipeline, admin: Browser, text: str) -> None:
     shop.place("o1", note=text)
     response = admin.get("/order/o1?reveal=1").text
     assert "<script>alert" not in response

@@ -19,7 +19,8 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.orders import order_document
+from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import Browser, ParsedPage
 from tests.kit.web.users import PASSWORD, add_users, users
 
@@ -48,8 +49,7 @@ class Packer:
 
     def submit(self, order_id="o1", lines=CUPS, **fields):
         """Put an order on the pick list, and return the barcode of its slip."""
-        order = {"order_id": order_id, "customer_id": "c1", "currency": "EUR", "lines": lines, "shipping": 0}
-        order |= {"total": sum(line["amount"] for line in lines), "payment": {"token": "tok_visa"}, "ship_to": ADDRESS}
+        order = order_document(order_id, *lines, shipping=0, ship_to=ADDRESS, token="tok_visa")
         recipes = {"set": (Component(sku="pot", quantity=1), Component(sku="cup", quantity=2))}
         placed = to_placed(parse_order(json.dumps(order | fields).encode()), datetime.now(UTC))
         lines, bundles = expand_lines(placed.lines, recipes, len(lines) + 1)

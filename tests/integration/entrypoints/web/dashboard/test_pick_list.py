@@ -14,9 +14,9 @@ from orderwright.domain.order.events import HoldReason, Service
 from orderwright.domain.personal import Person, Sealed
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
-from tests.kit.examples import CUPS, OSLO, an_order
+from tests.kit.orders import CUPS, OSLO, an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import Browser, ParsedPage
 
 ORDERS = ["o10", "o9", "o2", "o1"]

@@ -15,11 +15,11 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import display_text
 from orderwright.entrypoints.web.dashboard.pipeline_overview import by_minute, chart
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop
+from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.web.browser import Browser
 
 
-def test_pipeline_shows_order_counts_and_all_services(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_pipeline_shows_order_counts_and_all_services(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     shop.place("o1", "o2")
     catch_up(database)
     page = " ".join(admin.page("/pipeline").text.split())
@@ -28,7 +28,7 @@ def test_pipeline_shows_order_counts_and_all_services(shop: PostgresShop, databa
         assert service in page
 
 
-def test_pipeline_shows_queued_jobs_by_step(shop: PostgresShop, admin: Browser) -> None:
+def test_pipeline_shows_queued_jobs_by_step(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1", "o2")
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     page = " ".join(admin.page("/pipeline").text.split())
@@ -38,7 +38,7 @@ def test_pipeline_shows_queued_jobs_by_step(shop: PostgresShop, admin: Browser) 
 
 
 def test_pages_warn_about_stale_read_models(
-    shop: PostgresShop, database: str, admin: Browser, make_dashboard: Callable[..., Any]
+    shop: PostgresPipeline, database: str, admin: Browser, make_dashboard: Callable[..., Any]
 ) -> None:
     shop.place("o1")
     catch_up(database)
@@ -52,7 +52,7 @@ def test_pages_warn_about_stale_read_models(
     assert all("This data is 5 min" in browser.page(page).text for page in paths)
 
 
-def test_pipeline_charts_have_text_alternatives(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_pipeline_charts_have_text_alternatives(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     assert 'd=""' in admin.get("/pipeline").text
     shop.place("o1", "o2")
     catch_up(database)
@@ -73,7 +73,7 @@ def test_bars_are_proportional_with_a_minimum_height() -> None:
 
 
 def test_stock_is_filtered_and_paginated(
-    shop: PostgresShop, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
+    shop: PostgresPipeline, database: str, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orderwright.entrypoints.web.dashboard.stock.PAGE_SIZE", 1)
     shop.receive("cup", 7)
@@ -86,7 +86,7 @@ def test_stock_is_filtered_and_paginated(
     assert "No matching stock" in admin.page("/stock?sku=pot").text
 
 
-def test_audit_log_lists_operator_actions(shop: PostgresShop, database: str, admin: Browser) -> None:
+def test_audit_log_lists_operator_actions(shop: PostgresPipeline, database: str, admin: Browser) -> None:
     shop.place("2026%2F1")
     admin.submit("/order/2026/1", "/hold/", reason="OTHER", note="a call")
     catch_up(database)

@@ -10,7 +10,7 @@ from orderwright.domain.process.core.actions import Action, ActionName, Conditio
 from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import ParsedPage
 
 TIMES = "\N{MULTIPLICATION SIGN}"

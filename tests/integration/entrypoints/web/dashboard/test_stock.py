@@ -12,7 +12,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 from tests.kit.web.users import PASSWORD, add_users
 

@@ -10,7 +10,7 @@ from orderwright.application.submission import Refusal, parse_order
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.shop.store_pickup import ORDER, submit
 from tests.kit.web.browser import Browser
 

@@ -8,9 +8,9 @@ from orderwright.application.time_input import start_of_day
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from tests.kit.corpus import document
-from tests.kit.examples import CUPS, POT
+from tests.kit.orders import CUPS, POT
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 
 

@@ -12,12 +12,12 @@ from orderwright.domain.outside import BuyLabel
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import PostgresShop, drive
+from tests.kit.shop.pipeline import PostgresPipeline, drive
 from tests.kit.web.browser import Browser
 
 
 @pytest.fixture
-def packer(shop: PostgresShop, database: str, make_dashboard: Callable[..., Any]) -> Browser:
+def packer(shop: PostgresPipeline, database: str, make_dashboard: Callable[..., Any]) -> Browser:
     """A client for a manual warehouse with two orders ready to ship."""
     shop.policy = Policy(sender="person")
     shop.receive("cup")
@@ -30,7 +30,7 @@ def packer(shop: PostgresShop, database: str, make_dashboard: Callable[..., Any]
     return Browser(dashboard).open_startup_link(dashboard)
 
 
-def picking(shop: PostgresShop, order_id: str) -> bool:
+def picking(shop: PostgresPipeline, order_id: str) -> bool:
     parcels = shop.view(order_id).fulfillments
     return bool(parcels) and parcels[1].picking
 
@@ -59,7 +59,7 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
     assert (request.chosen_service, request.export_exemption) == ("USPS:Priority", "NOEEI 30.36")
 
 
-def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer: Browser) -> None:
+def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresPipeline, packer: Browser) -> None:
     listed = packer.page("/warehouse").text
     assert "3 \u00d7 cup" in " ".join(listed.split())
     assert "Oslo" not in listed
@@ -75,7 +75,7 @@ def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer
     assert "o2" in listed
 
 
-def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresShop, packer: Browser) -> None:
+def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresPipeline, packer: Browser) -> None:
     assert packer.submit("/warehouse", "/short/1/o1").status_code == 409
     missing = packer.submit("/warehouse", "/short/1/o1", **{"line-1": "1"})
     assert "continues without the missing units" in packer.follow(missing)
@@ -86,7 +86,7 @@ def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresShop, packer: 
     assert shop.event_types("o1").count("ShortPicked") == 2
 
 
-def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, packer: Browser) -> None:
+def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresPipeline, packer: Browser) -> None:
     assert packer.page("/slips").text.count("Oslo") == 2
     slip = packer.page("/slip/1/o2").text
     assert "ring twice" in slip
@@ -99,14 +99,14 @@ def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, p
     assert packer.get("/slip/7/o2").status_code == 409
 
 
-def test_short_pick_asks_again_if_the_write_off_grew(shop: PostgresShop, packer: Browser) -> None:
+def test_short_pick_asks_again_if_the_write_off_grew(shop: PostgresPipeline, packer: Browser) -> None:
     review = packer.review("/warehouse", "/short/1/o1", **{"line-1": "1"})
     shop.handler.execute(ReceiveStock("north", "cup", 5, delivery="late"), actor="bob")
     assert "your action was not applied" in packer.confirm(review).text
     assert "ShortPicked" not in shop.event_types("o1")
 
 
-def test_write_off_is_refused_if_it_would_now_affect_an_order(shop: PostgresShop, packer: Browser) -> None:
+def test_write_off_is_refused_if_it_would_now_affect_an_order(shop: PostgresPipeline, packer: Browser) -> None:
     def adjust(quantity: int, **options: Any) -> Any:
         return shop.handler.execute(AdjustStock("north", "cup", quantity, reason="broken"), actor="ada", **options)
 
@@ -118,11 +118,11 @@ def test_write_off_is_refused_if_it_would_now_affect_an_order(shop: PostgresShop
     assert shop.store.sql("SELECT count(*) FROM events WHERE type = 'StockAdjusted'") == [(1,)]
 
 
-def settle(shop: PostgresShop, condition: Callable[[Any], object]) -> None:
+def settle(shop: PostgresPipeline, condition: Callable[[Any], object]) -> None:
     drive(shop, lambda: bool(condition(shop.view("o1"))), wake_ready_jobs=True)
 
 
-def test_tracking_data_and_delivery_outcomes_are_corrected(shop: PostgresShop, packer: Browser) -> None:
+def test_tracking_data_and_delivery_outcomes_are_corrected(shop: PostgresPipeline, packer: Browser) -> None:
     packer.submit("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1ZTYPO")
     assert packer.submit("/order/o1", "/shipped/1/o1", tracking="1ZRIGHT").status_code == 409
     assert "UPS 1ZRIGHT" in packer.follow(packer.submit("/order/o1", "/shipped/1/o1", tracking="1ZRIGHT", correct="on"))
@@ -133,7 +133,9 @@ def test_tracking_data_and_delivery_outcomes_are_corrected(shop: PostgresShop, p
     assert shop.view("o1").fulfillments[1].delivered
 
 
-def test_removed_units_that_left_are_reported_and_charged(shop: PostgresShop, packer: Browser, database: str) -> None:
+def test_removed_units_that_left_are_reported_and_charged(
+    shop: PostgresPipeline, packer: Browser, database: str
+) -> None:
     packer.submit("/order/o1", "/cancel/o1", scope="lines", reason="customer", **{"line-2": "1"})
     settle(shop, lambda view: view.order.cancelled and view.fulfillments[1].picking)  # with its new label
     catch_up(database)
@@ -146,7 +148,7 @@ def test_removed_units_that_left_are_reported_and_charged(shop: PostgresShop, pa
     settle(shop, lambda view: view.payment.captured_total() == 4499)
 
 
-def test_a_cancelled_parcel_that_left_is_taken_back(shop: PostgresShop, packer: Browser, database: str) -> None:
+def test_a_cancelled_parcel_that_left_is_taken_back(shop: PostgresPipeline, packer: Browser, database: str) -> None:
     packer.submit("/order/o1", "/cancel/o1", reason="customer")
     settle(shop, lambda view: view.order.closed)
     packer.submit("/order/o1", "/shipped/1/o1")
@@ -159,7 +161,7 @@ def test_a_cancelled_parcel_that_left_is_taken_back(shop: PostgresShop, packer: 
 
 
 def test_an_incomplete_ship_complete_order_leaves_the_pick_list_without_a_worker(
-    shop: PostgresShop, packer: Browser, database: str
+    shop: PostgresPipeline, packer: Browser, database: str
 ) -> None:
     shop.place("o3", policy=ShippingPolicy.COMPLETE)
     drive(shop, lambda: picking(shop, "o3"), wake_ready_jobs=True)

@@ -22,16 +22,16 @@ from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 from orderwright.workers.incoming_webhooks.inbox import PAYMENT_STEPS
-from tests.kit.examples import CUPS, an_order
 from tests.kit.memory.customer_keys import MemoryPersonKeys
+from tests.kit.orders import CUPS, an_order
 from tests.kit.postgres import projections
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import Shop, drive, order_placed_request
+from tests.kit.shop.pipeline import InProcessPipeline, drive, order_placed_request
 from tests.kit.waiting import await_that
 from tests.kit.web.web_process import Web
 
-PaidShop = Shop[FaultyPostgres, Any]
+PaidShop = InProcessPipeline[FaultyPostgres, Any]
 CARD_REQUIRING_3DS, DISPUTED_CARD = "pm_card_authenticationRequired", "pm_card_createDispute"
 
 

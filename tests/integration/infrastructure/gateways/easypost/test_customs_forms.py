@@ -22,11 +22,11 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.easypost import carrier
-from tests.kit.examples import CUPS, an_order
 from tests.kit.fixtures.dashboard import make_dashboard  # noqa: F401 - a fixture
 from tests.kit.fixtures.labels import PERSON, buy
+from tests.kit.orders import CUPS, an_order
 from tests.kit.postgres.projections import catch_up
-from tests.kit.shop.shop import drive, order_placed_request
+from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import Browser
 
 LETTER_WIDTH = 612

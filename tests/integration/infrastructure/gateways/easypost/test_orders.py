@@ -33,9 +33,9 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
-from tests.kit.examples import CUPS, example_personal_data
+from tests.kit.orders import CUPS, example_personal_data
 from tests.kit.servers.easypost import SENDER, error
-from tests.kit.shop.shop import drive, expedite_runs
+from tests.kit.shop.pipeline import drive, expedite_runs
 
 NEW_ADDRESS = ChangeAddress("o1", address=Address(name="Test Customer", street="3 Test Rd", city="Oslo", country="NO"))
 

@@ -8,7 +8,7 @@ import pytest
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 from tests.kit.servers.stripe import SECRET_KEY, StripeAccount
-from tests.kit.shop.stripe import StripeShop
+from tests.kit.shop.stripe import StripePipeline
 
 
 @pytest.fixture
@@ -19,6 +19,6 @@ def gateway(stripe_account: StripeAccount) -> Iterator[StripeGateway]:
 
 
 @pytest.fixture
-def stripe_shop(database: str, stripe_account: StripeAccount) -> Iterator[StripeShop]:
-    with closing(StripeShop(database, stripe_account)) as shop:
+def stripe_shop(database: str, stripe_account: StripeAccount) -> Iterator[StripePipeline]:
+    with closing(StripePipeline(database, stripe_account)) as shop:
         yield shop

@@ -9,8 +9,8 @@ from orderwright.domain.errors import Transient
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
 from tests.kit.shop.faulty_stores import FaultyPostgres
-from tests.kit.shop.shop import drive
-from tests.kit.shop.stripe import TOTAL, StripeShop
+from tests.kit.shop.pipeline import drive
+from tests.kit.shop.stripe import TOTAL, StripePipeline
 
 
 def test_an_interrupted_poll_loses_no_event_of_a_closed_order(database, stripe_account):
@@ -18,7 +18,7 @@ def test_an_interrupted_poll_loses_no_event_of_a_closed_order(database, stripe_a
         yield next(shop.gateway.list_events(since))
         raise Transient("connection reset")
 
-    with closing(StripeShop(database, stripe_account)) as shop:
+    with closing(StripePipeline(database, stripe_account)) as shop:
         inbox, payment = shop.store.webhooks, stripe_account.paid(TOTAL)
         shop.submit({"o1": payment})
         shop.finish("o1")

@@ -15,13 +15,13 @@ from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
-from tests.kit.examples import CUPS, POT, an_order
 from tests.kit.memory.customer_keys import MemoryPersonKeys
+from tests.kit.orders import CUPS, POT, an_order
 from tests.kit.servers.stripe import StripeAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
-from tests.kit.shop.shop import Shop, drive, order_placed_request
+from tests.kit.shop.pipeline import InProcessPipeline, drive, order_placed_request
 
-PaidShop = Shop[FaultyMemory, Any]
+PaidShop = InProcessPipeline[FaultyMemory, Any]
 
 
 @pytest.fixture

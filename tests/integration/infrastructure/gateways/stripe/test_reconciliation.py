@@ -13,7 +13,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.infrastructure.gateways.stripe import client
 from tests.kit.servers.stripe import StripeAccount
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 from tests.kit.shop.stripe import TOTAL
 from tests.kit.stripe_builders import eur
 

@@ -6,7 +6,7 @@ from orderwright.application.intake.accept import Intake
 from orderwright.application.payments.commands import RefundOrder
 from orderwright.domain.errors import CommandRefused
 from tests.kit.intake_fakes import order
-from tests.kit.shop.shop import drive
+from tests.kit.shop.pipeline import drive
 
 
 @pytest.mark.parametrize(("currency", "shares"), [("KWD", [3330, 3330, 3340]), ("MGA", [33, 33, 34])])

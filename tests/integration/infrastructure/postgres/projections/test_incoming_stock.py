@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections import verify
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from tests.kit.event_histories import START, store_events
-from tests.kit.examples import NOON, an_order
+from tests.kit.orders import NOON, an_order
 from tests.kit.postgres.projections import catch_up, execute
 
 NORTH, SOUTH, DAY = "stock-north+mug", "stock-south+mug", date(2026, 2, 1)

@@ -9,7 +9,7 @@ from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, Ste
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.payments.refunds import approve_refund
-from tests.kit.examples import CUPS, NOON, POT, assigned, eur, units
+from tests.kit.orders import CUPS, NOON, POT, assigned, eur, units
 from tests.kit.views import authorized, captured, handed_over, parcel, planned, view_after
 
 PLANNED = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))

@@ -16,7 +16,7 @@ from orderwright.domain.returns.label import ReturnLabel
 from orderwright.domain.returns.state import Return, ReturnStatus
 from orderwright.entrypoints.web.dashboard.display_text import email_description
 from tests.kit.domain.refunds import begin, respond, with_refund
-from tests.kit.examples import CUPS, NOON, POT, an_order, assigned, eur, units, waiting
+from tests.kit.orders import CUPS, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import APPROVED, authorized, handed_over, parcel, planned, scheduled, view_after
 
 PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))

@@ -10,7 +10,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.core.warehouse_selection import Plan, Warehouse, plan, rank_warehouses
 from orderwright.domain.values import Units
-from tests.kit.examples import CUPS, POT, units, waiting
+from tests.kit.orders import CUPS, POT, units, waiting
 
 NORTH = Warehouse(id="north", countries=("NO", "SE"))
 SOUTH = Warehouse(id="south", countries=("IT",))

@@ -50,7 +50,7 @@ class ScriptedServices(FakeServices):
 
 
 @dataclass
-class Shop:
+class OrderAtStep:
     """A pipeline with one order, advanced until `step` is due."""
 
     step: Step
@@ -86,7 +86,7 @@ class Shop:
         self.pipeline.check()
 
 
-def check_balance(shop: Shop) -> None:
+def check_balance(shop: OrderAtStep) -> None:
     """Check in both the services' records and the events that nothing remains reserved or owed."""
     services, view = shop.services, shop.pipeline.views["o1"]
     responses = list(services.by_key.values())
@@ -114,7 +114,7 @@ def check_balance(shop: Shop) -> None:
 @pytest.mark.parametrize("stage", BEFORE_STEP)
 @pytest.mark.parametrize("dead", [False, True])
 def test_cancellation_between_steps_is_fully_compensated(stage: str, *, dead: bool) -> None:
-    shop = Shop(BEFORE_STEP[stage])
+    shop = OrderAtStep(BEFORE_STEP[stage])
     key = shop.key()
     if dead and key:
         shop.pipeline.dead_letter(key)
@@ -124,21 +124,21 @@ def test_cancellation_between_steps_is_fully_compensated(stage: str, *, dead: bo
     assert shop.pipeline.views["o1"].order.closed == "cancelled"
 
 
-def response_received(shop: Shop, key: JobKey) -> None:
+def response_received(shop: OrderAtStep, key: JobKey) -> None:
     shop.pipeline.conclude(key)
 
 
-def response_lost(shop: Shop, key: JobKey) -> None:
+def response_lost(shop: OrderAtStep, key: JobKey) -> None:
     """Let the service process the request, and lose the response."""
     shop.pipeline.conclude(key, lost=True)
 
 
-def worker_killed(shop: Shop, key: JobKey) -> None:
+def worker_killed(shop: OrderAtStep, key: JobKey) -> None:
     """Kill the worker before it sends the request."""
     shop.pipeline.calls.pop(key)
 
 
-CALL_OUTCOMES: list[Callable[[Shop, JobKey], None]] = [response_received, response_lost, worker_killed]
+CALL_OUTCOMES: list[Callable[[OrderAtStep, JobKey], None]] = [response_received, response_lost, worker_killed]
 
 
 @pytest.mark.parametrize("stage", DURING_STEP)
@@ -146,9 +146,9 @@ CALL_OUTCOMES: list[Callable[[Shop, JobKey], None]] = [response_received, respon
 @pytest.mark.parametrize("says", ["yes", "no", "never"])
 @pytest.mark.parametrize("when", ["before the cancellation", "after it"])
 def test_cancellation_during_a_call_is_fully_compensated(
-    stage: str, arrives: Callable[[Shop, JobKey], None], says: str, when: str
+    stage: str, arrives: Callable[[OrderAtStep, JobKey], None], says: str, when: str
 ) -> None:
-    shop = Shop(DURING_STEP[stage])
+    shop = OrderAtStep(DURING_STEP[stage])
     key = shop.key()
     assert key
     shop.pipeline.begin(key)
@@ -163,7 +163,7 @@ def test_cancellation_during_a_call_is_fully_compensated(
 @pytest.mark.parametrize("stage", WITH_INTENT)
 @pytest.mark.parametrize("happened", [True, False])
 def test_cancellation_waits_for_manual_resolution_of_an_unknown_outcome(stage: str, *, happened: bool) -> None:
-    shop = Shop(DURING_STEP[stage])
+    shop = OrderAtStep(DURING_STEP[stage])
     key = shop.key()
     assert key
     shop.pipeline.begin(key)
@@ -184,7 +184,7 @@ def test_cancellation_waits_for_manual_resolution_of_an_unknown_outcome(stage: s
 
 @pytest.mark.parametrize("compensation", [outside.VoidPayment, outside.RefundLabel])
 def test_order_closes_when_a_compensation_is_rejected(compensation: type) -> None:
-    shop = Shop(Step.HAND_OVER)
+    shop = OrderAtStep(Step.HAND_OVER)
     shop.services.refusing = {compensation}
     shop.cancel()
     shop.end()
@@ -195,7 +195,7 @@ def test_order_closes_when_a_compensation_is_rejected(compensation: type) -> Non
 
 @pytest.mark.parametrize("step", [Step.CANCEL, Step.VOID, Step.REFUND_LABEL])
 def test_failed_compensation_is_dead_lettered_and_can_be_retried(step: Step) -> None:
-    shop = Shop(Step.HAND_OVER)
+    shop = OrderAtStep(Step.HAND_OVER)
     shop.cancel()
     while not (due := [key for key in shop.pipeline.all_due() if key.step is step]):
         shop.begin(next(key for key in shop.pipeline.all_due() if key.step is Step.CANCEL))

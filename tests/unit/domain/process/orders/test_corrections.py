@@ -23,7 +23,7 @@ from tests.kit.domain.example_order import (
     work_until,
 )
 from tests.kit.domain.simulation import START, Pipeline
-from tests.kit.examples import CUPS, POT, an_order, example_personal_data
+from tests.kit.orders import CUPS, POT, an_order, example_personal_data
 
 # --- single lines ---
 

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from orderwright.domain import outside
 from tests.kit.domain.example_order import CUPS_NORTH, make_shop, restock
 from tests.kit.domain.simulation import Pipeline
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 
 def sent_emails(shop: Pipeline) -> list[tuple[str, dict[str, str]]]:

@@ -9,7 +9,7 @@ from orderwright.domain.outside import DisputeState, PaymentState
 from orderwright.domain.payment import PaymentSynced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.payments.sync import compare
-from tests.kit.examples import CUPS, NOON, POT, assigned, eur, units
+from tests.kit.orders import CUPS, NOON, POT, assigned, eur, units
 from tests.kit.views import authorized, handed_over, planned, view_after
 
 PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))

@@ -5,7 +5,7 @@ from orderwright.domain import outside
 from orderwright.domain.process import extend, react, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.values import OrderLine
-from tests.kit.examples import NOON, an_order, assigned, units
+from tests.kit.orders import NOON, an_order, assigned, units
 from tests.kit.views import APPROVED, POLICY, authorized, parcel, planned, view_after
 
 GIFT = OrderLine(number=1, sku="gift", quantity=1, amount=0)

@@ -14,7 +14,7 @@ from orderwright.domain.process import OrderView, StepFailed, StepRetried, Templ
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.kit.domain.example_order import make_shop, place
 from tests.kit.domain.refunds import PAID, REFUND, apply_result, begin, respond, with_refund
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.kit.views import APPROVED, authorized, captured, handed_over, planned, scheduled, view_after
 
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))

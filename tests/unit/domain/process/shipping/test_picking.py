@@ -17,7 +17,7 @@ from orderwright.domain.process.shipping import picking
 from orderwright.domain.values import Money, Units
 from tests.kit.domain.example_order import CUPS_NORTH, POTS_NORTH, captured, make_shop, place, receive_stock, work_until
 from tests.kit.domain.simulation import START, Pipeline
-from tests.kit.examples import an_order
+from tests.kit.orders import an_order
 
 CUP = Units(line=1, sku="cup", quantity=1)
 

@@ -15,7 +15,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import APPROVED, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 
 NORTH = Warehouse(id="north", countries=("NO",))

@@ -14,7 +14,7 @@ from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
-from tests.kit.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
+from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
 from tests.kit.views import APPROVED, authorized, handed_over, labelled, parcel, planned, scheduled, view_after
 
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))

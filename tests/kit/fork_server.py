@@ -28,31 +28,28 @@ from pathlib import Path
 from queue import Empty, SimpleQueue
 from typing import Any
 
-from tests.kit.faults.clocks import CLOCK_ENV, follow
+from tests.kit.faults.clocks import CLOCK_ENV, SKEW_ENV, follow, skew_time
 from tests.kit.faults.network_namespace import NAMESPACE_ENV, enter
 from tests.kit.paths import ROOT
 
 START_TIMEOUT_S = 60.0
 PRELOADED = (
-    *(
-        "orderwright.entrypoints.cli.registry",
-        "orderwright.entrypoints.bootstrap",
-        "orderwright.application.intake.submit_file",
-        "orderwright.application.intake.accept",
-        "orderwright.workers.intake.consumer",
-    ),
-    *(
-        "orderwright.infrastructure.simulator.server",
-        "orderwright.application.engine.job_queue_repair",
-        "orderwright.application.doctor",
-        "orderwright.infrastructure.postgres.projections",
-    ),
-    *(
-        "orderwright.infrastructure.postgres.projections.rebuild",
-        "orderwright.infrastructure.messaging.amqp_connection",
-    ),
-    *("orderwright.infrastructure.messaging.pgmq_connection", "rich.progress", "tests.kit.checker.observer"),
+    "orderwright.application.doctor",
+    "orderwright.application.engine.job_queue_repair",
+    "orderwright.application.intake.accept",
+    "orderwright.application.intake.submit_file",
+    "orderwright.entrypoints.bootstrap.dependency_container",
+    "orderwright.entrypoints.bootstrap.processes",
+    "orderwright.entrypoints.cli.registry",
+    "orderwright.infrastructure.messaging.amqp_connection",
+    "orderwright.infrastructure.messaging.pgmq_connection",
+    "orderwright.infrastructure.postgres.projections.rebuild",
+    "orderwright.infrastructure.simulator.server",
+    "orderwright.workers.intake.consumer",
+    "rich.progress",
+    "tests.kit.checker.observer",
 )
+"""The CLI imports these lazily. A child that had to import them would spend part of a test's time limit on it."""
 
 
 class Child:
@@ -87,20 +84,25 @@ class Child:
 
 
 class ForkServer:
-    """A thread-safe handle to a fork server process."""
+    """A thread-safe handle to a fork server process. `code` is a copy of the product to run instead of this one."""
 
-    def __init__(self, log: Path) -> None:
+    def __init__(self, log: Path, code: Path | None = None) -> None:
+        self._log = log
+        environment = without_settings(os.environ)
+        if code:
+            environment["PYTHONPATH"] = str(code / "src")
         with log.open("ab") as errors:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "tests.kit.faults.fork_server"],
+                [sys.executable, "-m", "tests.kit.fork_server"],
                 cwd=ROOT,
-                env={name: value for name, value in os.environ.items() if not name.startswith(("PG", "ORDERWRIGHT_"))},
+                env=environment,
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=errors,
+                start_new_session=True,  # so that it outlives a Ctrl-C and can still kill its children
             )
         self._lock = threading.Lock()
-        self._started: SimpleQueue[Child] = SimpleQueue()
+        self._started: SimpleQueue[Child | None] = SimpleQueue()
         self._children: dict[int, Child] = {}
         threading.Thread(target=self._listen, name="fork-server", daemon=True).start()
 
@@ -120,10 +122,11 @@ class ForkServer:
         with self._lock:
             self._process.stdin.write(json.dumps(request).encode() + b"\n")
             self._process.stdin.flush()
-            try:
-                return self._started.get(timeout=START_TIMEOUT_S)
-            except Empty:
-                raise RuntimeError("the fork server did not respond; see its log") from None
+            with suppress(Empty):
+                child = self._started.get(timeout=START_TIMEOUT_S)
+                if child:
+                    return child
+        raise RuntimeError(f"the fork server did not respond:\n{self._log.read_text(encoding='utf-8')[-2000:]}")
 
     def close(self) -> None:
         """Stop the server and kill its remaining children."""
@@ -141,12 +144,22 @@ class ForkServer:
                 self._started.put(child)
             else:
                 self._children.pop(report["ended"]).end(report["code"])
+        self._started.put(None)  # the server has exited
 
 
 @cache
 def fork_server() -> ForkServer:
     """Return the shared fork server, which exits with this process."""
     return ForkServer(Path(tempfile.gettempdir()) / "orderwright-fork-server.log")
+
+
+def without_settings(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that do not configure Orderwright or its database."""
+    return {
+        name: value
+        for name, value in environment.items()
+        if not name.startswith(("PG", "ORDERWRIGHT_")) and name != "DATABASE_URL"
+    }
 
 
 class _Forker:
@@ -185,6 +198,8 @@ class _Forker:
         if not data:
             for pid in self._child_pids:
                 os.kill(pid, signal.SIGKILL)
+            for pid in self._child_pids:
+                os.waitpid(pid, 0)
             return None
         *lines, self._buffer = (self._buffer + data).split(b"\n")
         for line in lines:
@@ -234,6 +249,8 @@ def _configure_child(request: dict[str, Any]) -> None:
         enter(network)
     if clock := os.environ.get(CLOCK_ENV):
         follow(Path(clock))
+    if skew_s := os.environ.get(SKEW_ENV):
+        skew_time(float(skew_s))
     sys.argv = ["orderwright", *request["argv"]]
 
 

@@ -28,7 +28,7 @@ WRONG_AMOUNT_AUTHORIZED = {"faults_of": {"authorize": {"other_amount": 1.0}}}
 STARTUP_LINK = re.compile(r"dashboard URL: (http://127\.0\.0\.1:\d+/\?key=\S+)")
 
 
-class Shop:
+class DashboardServer:
     """A running installation. `address` is the dashboard's startup link."""
 
     def __init__(self, database: str, simulator: Simulator, runtime: Runtime, address: str) -> None:
@@ -91,7 +91,7 @@ class Shop:
 
 
 @contextmanager
-def open_shop(directory: Path, database: str, settings: dict[str, str] | None = None) -> Iterator[Shop]:
+def open_shop(directory: Path, database: str, settings: dict[str, str] | None = None) -> Iterator[DashboardServer]:
     """Start an installation with TEA, MUG and JUG in stock."""
     program = Program(directory, {"DATABASE_URL": database, **SETTINGS, **(settings or {})})
     simulator = Simulator(directory, drop_offs=True, sample_labels=True)
@@ -107,4 +107,4 @@ def open_shop(directory: Path, database: str, settings: dict[str, str] | None = 
         match = STARTUP_LINK.search(web.log.read_text(encoding="utf-8"))
         assert match is not None
         runtime = stack.enter_context(Runtime(load({"database_url": database, "broker_url": "memory://"})[0]))
-        yield Shop(database, simulator, runtime, match[1])
+        yield DashboardServer(database, simulator, runtime, match[1])
