@@ -279,7 +279,8 @@ class DeadLetterManager:
             applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
             step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
             for key, plan in applicable.items():
-                if plan.request and (order := context.orders.get(plan.request.lock)):
+                order = context.orders.get(plan.request.lock) if plan.request else None
+                if plan.request and order:
                     applicable[key] = replace(plan, request=with_reservations(plan.request, order.view, step_context))
             self._publish([plan.message for plan in applicable.values() if plan.message])
             conflicts = _append(decision, applicable)

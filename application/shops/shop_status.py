@@ -71,7 +71,8 @@ def _problems(
     if health.lag_s > MISSED_INTERVALS * settings.poll_s + PASS_S:
         backlog = f", with {health.backlog} order(s) to read" if health.backlog else ""
         yield f"synchronization is {format_duration(health.lag_s)} behind{backlog}", _CHECK_PROCESS
-    if settings.publish_stock and (problem := _stock_problem(settings, health, now)):
+    problem = _stock_problem(settings, health, now) if settings.publish_stock else ""
+    if problem:
         yield problem, check if health.stock_error else _CHECK_PROCESS
 
 
