@@ -44,7 +44,7 @@ from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
-from orderwright.domain.process.core.context import after, at_all_warehouses, require_placed
+from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
@@ -95,7 +95,7 @@ class CommandHandler:
 
     def currency(self, order_id: str) -> str:
         """Return the currency in which to parse an amount for the order with this encoded ID."""
-        return require_placed(self._load(order_id)[0]).total.currency
+        return self._load(order_id)[0].placed.total.currency
 
     def now(self) -> datetime:
         """Return the database time, against which deadlines are checked."""

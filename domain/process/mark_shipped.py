@@ -1,4 +1,7 @@
-"""Apply an operator's report that a parcel was shipped, in whole or in part, or a correction of that report."""
+"""Apply an operator's report that a parcel was shipped, in whole or in part, or a correction of that report.
+
+It asks the process manager whether the order is blocked, so it cannot be part of `shipping/`, which the manager uses.
+"""
 
 from collections.abc import Sequence
 

@@ -17,7 +17,7 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core import events as proces_events
+from orderwright.domain.process.core import events as process_events
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.shop_connection import (
     ParcelReported,
@@ -36,7 +36,7 @@ OrderStreamEvent = (
     | payments.PaymentEvent
     | fulfillments.FulfillmentEvent
     | returns.ReturnEvent
-    | proces_events.ProcessEvent
+    | process_events.ProcessEvent
 )
 LocalJobKey = tuple[Step, int, int]
 
@@ -75,10 +75,10 @@ class Process(Struct, frozen=True, kw_only=True):
     messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)
     rejected_emails: tuple[str, ...] = ()
     dismissed: frozenset[str] = frozenset()
-    shop_changes: tuple[proces_events.ShopChangeDetected, ...] = ()
-    outside_refunds: tuple[proces_events.OutsideRefundApproved, ...] = ()
-    settled: Mapping[proces_events.Debt, int] = field(default_factory=dict)
-    delay_email: proces_events.DelayEmailPrepared | None = None
+    shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
+    outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()
+    settled: Mapping[process_events.Debt, int] = field(default_factory=dict)
+    delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     shop: ShopConnection = ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
@@ -165,34 +165,34 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
     return process
 
 
-def evolve_process(process: Process, event: proces_events.ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
+def evolve_process(process: Process, event: process_events.ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
     """Return the state after applying `event`."""
     match event:
-        case proces_events.DelayEmailPrepared():
+        case process_events.DelayEmailPrepared():
             return replace(process, delay_email=event)
-        case proces_events.AttentionDismissed():
+        case process_events.AttentionDismissed():
             return replace(process, dismissed=process.dismissed | {event.item})
-        case proces_events.ServiceMessageReceived():
+        case process_events.ServiceMessageReceived():
             return replace(process, messages={**process.messages, (event.step, event.part, event.ordinal): event.note})
-        case proces_events.CommentAdded():
+        case process_events.CommentAdded():
             return process
-        case proces_events.ShopChangeDetected():
+        case process_events.ShopChangeDetected():
             return replace(process, shop_changes=(*process.shop_changes, event))
-        case proces_events.OutsideRefundApproved():
+        case process_events.OutsideRefundApproved():
             return replace(process, outside_refunds=(*process.outside_refunds, event))
-        case proces_events.MoneyOwedSettled():
+        case process_events.MoneyOwedSettled():
             total = process.settled.get(event.debt, 0) + event.amount.amount
             return replace(process, settled={**process.settled, event.debt: total})
-        case proces_events.RecoveryRequested():
+        case process_events.RecoveryRequested():
             return replace(process, recovery=replace(process.recovery, requested_at=event.at))
-        case proces_events.RecoveryChecked():
+        case process_events.RecoveryChecked():
             return _apply_recovery_check(process, event)
         case (
-            proces_events.StepSucceeded()
-            | proces_events.StepFailed()
-            | proces_events.StepRetried()
-            | proces_events.StepDiscarded()
-            | proces_events.StepRestored()
+            process_events.StepSucceeded()
+            | process_events.StepFailed()
+            | process_events.StepRetried()
+            | process_events.StepDiscarded()
+            | process_events.StepRestored()
         ):
             return _evolve_step(process, event)
         case ShopOrderRead() | ShopRefundRecorded() | ParcelReported() | ShopConflictDetected():
@@ -201,7 +201,7 @@ def evolve_process(process: Process, event: proces_events.ProcessEvent) -> Proce
             return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
 
 
-def _apply_recovery_check(process: Process, event: proces_events.RecoveryChecked) -> Process:
+def _apply_recovery_check(process: Process, event: process_events.RecoveryChecked) -> Process:
     before = process.recovery
     recovery = Recovery(
         checks=before.checks + 1,
@@ -216,24 +216,24 @@ def _apply_recovery_check(process: Process, event: proces_events.RecoveryChecked
     return replace(process, recovery=recovery)
 
 
-def _evolve_step(process: Process, event: proces_events.StepEvent) -> Process:
+def _evolve_step(process: Process, event: process_events.StepEvent) -> Process:
     key = (event.step, event.part, event.ordinal)
     match event:
-        case proces_events.StepSucceeded():
+        case process_events.StepSucceeded():
             if code := event.email_rejection():
                 process = replace(process, rejected_emails=(*process.rejected_emails, code))
             return replace(process, done=process.done | {key})
-        case proces_events.StepFailed():
+        case process_events.StepFailed():
             failed = {**process.failed, key: event.reason}
             return replace(process, failed=failed, discarded=process.discarded - {key})
-        case proces_events.StepRetried():
+        case process_events.StepRetried():
             failed = {k: v for k, v in process.failed.items() if k != key}
             unconfirmed = {k: v for k, v in process.recovery.unconfirmed.items() if k != key}
             recovery = replace(process.recovery, unconfirmed=unconfirmed, confirmed=process.recovery.confirmed | {key})
             return replace(process, failed=failed, discarded=process.discarded - {key}, recovery=recovery)
-        case proces_events.StepDiscarded():
+        case process_events.StepDiscarded():
             return replace(process, discarded=process.discarded | {key})
-        case proces_events.StepRestored():
+        case process_events.StepRestored():
             return replace(process, discarded=process.discarded - {key})
         case _:
             assert_never(event)

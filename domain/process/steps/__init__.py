@@ -1,4 +1,4 @@
-"""The steps of order processing, such as capturing a payment, written as pure functions.
+"""Register, start and conclude the steps of order processing. Each step is a pure function in its subject's folder.
 
 A step first returns events and, optionally, a request to an external service. The worker stores the events and sends
 the request. The step then turns the response into more events.
@@ -25,7 +25,7 @@ from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.process.edits import steps as edits
+from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync_step import sync_first
 from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
@@ -70,7 +70,7 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
     if handler is None:
         raise unexpected_response(job.key, response)
     if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
-        response = edits.stop_waiting(view, job.key, response, context)
+        response = edit_steps.stop_waiting(view, job.key, response, context)
     # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
     if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
         return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
