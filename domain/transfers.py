@@ -11,17 +11,8 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
+from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.stock import (
-    BookingEvent,
-    IncomingStockCancelled,
-    StockAdjusted,
-    StockCounted,
-    StockCountRequested,
-    StockExpected,
-    StockReceived,
-    StockTransferred,
-)
 
 
 @dataclass(slots=True, kw_only=True)
@@ -34,35 +25,35 @@ class Transfer:
     """
 
     destination: str
-    first: StockExpected
-    latest: StockExpected | None = None
+    first: stocks.StockExpected
+    latest: stocks.StockExpected | None = None
     sent: int = 0
     outstanding: int = 0
-    cancellation: IncomingStockCancelled | None = None
+    cancellation: stocks.IncomingStockCancelled | None = None
     found: Counter[str] = field(default_factory=Counter)
     is_origin_reduced: bool = False
 
-    def apply(self, warehouse: str, event: BookingEvent) -> None:
+    def apply(self, warehouse: str, event: stocks.BookingEvent) -> None:
         """Apply the SKU's next event at any warehouse."""
         match event:
-            case StockCounted():
+            case stocks.StockCounted():
                 if self.latest and event.counted_at >= self.first.at:
                     self.found[warehouse] = max(0, self.found[warehouse] + event.difference)
-            case StockAdjusted():
+            case stocks.StockAdjusted():
                 if self.cancellation and warehouse == self.first.origin and event.quantity < 0:
                     self.is_origin_reduced = True
             case _ if event.delivery != self.first.delivery:
                 pass
-            case StockTransferred() if warehouse == self.first.origin:
+            case stocks.StockTransferred() if warehouse == self.first.origin:
                 self.sent += event.quantity
-            case StockExpected() if warehouse == self.destination and event.origin:
+            case stocks.StockExpected() if warehouse == self.destination and event.origin:
                 self.latest = event
                 self.outstanding = event.outstanding
-            case StockReceived() if warehouse == self.destination:
+            case stocks.StockReceived() if warehouse == self.destination:
                 self.outstanding = max(0, self.outstanding - event.quantity)
-            case StockReceived():
+            case stocks.StockReceived():
                 self.found[warehouse] += event.quantity - event.transferred
-            case IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
+            case stocks.IncomingStockCancelled() if warehouse == self.destination and self.outstanding:
                 self.outstanding = 0
                 self.cancellation = event
             case _:
@@ -73,7 +64,7 @@ class Transfer:
         taken_back = self.first.quantity - self.sent
         return self.outstanding + taken_back
 
-    def receive(self, warehouse: str, quantity: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
+    def receive(self, warehouse: str, quantity: int, *, by: str, at: datetime) -> list[tuple[str, stocks.BookingEvent]]:
         """Return the events of a receipt, each with its warehouse. The receipt is last. Raises `CommandRefused`."""
         origin = self.first.origin
         delivery = self.first.delivery
@@ -90,19 +81,19 @@ class Transfer:
             doubtful.add(warehouse)
         if quantity > taken:
             doubtful.add(origin)  # its stock can still include the other units
-        request = StockCountRequested(delivery=delivery, at=at)
+        request = stocks.StockCountRequested(delivery=delivery, at=at)
         requests = [(name, request) for name in sorted(doubtful)]
         corrections = self._redirect(warehouse, taken, by=by, at=at) if taken else []
-        receipt = StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
+        receipt = stocks.StockReceived(quantity=quantity, delivery=delivery, at=at, transferred=taken)
         return [*requests, *corrections, (warehouse, receipt)]
 
-    def _redirect(self, warehouse: str, units: int, *, by: str, at: datetime) -> list[tuple[str, BookingEvent]]:
+    def _redirect(self, warehouse: str, units: int, *, by: str, at: datetime) -> list[tuple[str, stocks.BookingEvent]]:
         """Return the events that send units to `warehouse` if they were lost or on their way to another one."""
         origin = self.first.origin
         delivery = self.first.delivery
-        resent = StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
+        resent = stocks.StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
         if self.cancellation:
-            recovered = StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
+            recovered = stocks.StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
             return [(origin, recovered), (origin, resent)]
         if warehouse == self.destination:
             return []

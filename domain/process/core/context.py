@@ -258,12 +258,6 @@ def request_check(
     return on_fulfillment(view, number, fulfillments.Record(event=check)) if units else ()
 
 
-def require_placed(view: OrderView) -> orders.OrderPlaced:
-    if view.order.placed is None:
-        raise Poison(f"{view.order_id}: there is no such order")
-    return view.order.placed
-
-
 def unexpected_response(key: JobKey, response: outside.Answer) -> Poison:
     return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")
 
