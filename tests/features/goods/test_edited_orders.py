@@ -8,6 +8,7 @@ from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import CheckRequested, Fulfillment, UnitsRenumbered
 from orderwright.domain.fulfillment.state import evolve
+from orderwright.domain.payment import ParcelSettled
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import ActionName, Condition
 from orderwright.domain.values import Units, add_units
@@ -145,6 +146,21 @@ def test_cash_that_was_paid_back_does_not_count_toward_cancelled_goods(shop):
     shop.do(c.ShipParcel("o1", parcel=1))
     assert names(shop, "unbilled-1")[:2] == COLLECTIONS[1:]
     assert shop.do(c.CollectPayment("o1", how="elsewhere")).effect.settled.amount == 6499
+    assert settlements(shop) == [(6499, 2000)]
+
+
+def test_the_refunded_payment_of_an_edit_does_not_count_toward_cancelled_goods(shop):
+    shop.submit()
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="pot", amount=5000)], payment="tok_second"))
+    shop.do(c.CancelOrder("o1"))
+    shop.do(c.ShipParcel("o1", parcel=1))
+    assert shop.do(c.CollectPayment("o1", how="elsewhere")).effect.settled.amount == 6499
+    assert (settlements(shop), shop.amounts("refunds")) == ([(6499, 2000)], [2000])
+
+
+def settlements(shop):
+    events = [row.event for row in shop.store.read_orders(["o1"])]
+    return [(event.amount.amount, event.repaid) for event in events if isinstance(event, ParcelSettled)]
 
 
 def test_each_unpaid_parcel_advises_the_counts_of_all_because_one_charge_resolves_them(shop):
