@@ -115,6 +115,19 @@ class Truck:
     day: date | None = None
 
 
+@dataclass
+class CountSheet:
+    """A count that is not entered yet. At its time, the records were `excess` too high, with `unnoticed` losses."""
+
+    count: c.CountStock
+    unnoticed: int
+    excess: int
+
+    @property
+    def shelf(self):
+        return self.count.warehouse, self.count.sku
+
+
 class Warehouse:
     """The goods, and the people who move them.
 
@@ -417,15 +430,19 @@ class Warehouse:
         """Enter a count that staff wrote down earlier. Only the latest applies, unless too few units remain."""
         if not self.count_sheets:
             return False
-        count, unnoticed = self.count_sheets.pop(self.random.randrange(len(self.count_sheets)))
-        shelf = count.warehouse, count.sku
+        sheet = self.count_sheets.pop(self.random.randrange(len(self.count_sheets)))
+        count = sheet.count
+        shelf = sheet.shelf
         is_latest = shelf not in self.last_counted or count.at > self.last_counted[shelf]
-        applies = is_latest and unnoticed - self.corrected[shelf] <= self.recorded(shelf)
+        applies = is_latest and sheet.excess <= self.recorded(shelf)
         if self._retry(count) != applies:
             raise ViolationError(f"stock: {count} was wrongly {'refused' if applies else 'applied'}")
         if applies:
             self.last_counted[shelf] = count.at
-            self.corrected[shelf] = unnoticed
+            self.corrected[shelf] = sheet.unnoticed
+            for other in self.count_sheets:
+                if other.shelf == shelf:
+                    other.excess -= sheet.excess
         return applies
 
     def recount(self, warehouse, sku):
@@ -820,7 +837,7 @@ class Warehouse:
         self.shop.store.clock.advance(timedelta(seconds=1))
         count = c.CountStock(*shelf, units, at=self.shop.store.now(), packed_included=packed_included, confirm=True)
         self.shop.store.clock.advance(timedelta(seconds=1))
-        self.count_sheets.append((count, self.unnoticed[shelf]))
+        self.count_sheets.append(CountSheet(count, self.unnoticed[shelf], self.recorded(shelf) - self.on_hand(shelf)))
         self.log.append(f"write down {_describe(count)}")
         return True
 
