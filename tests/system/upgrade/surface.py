@@ -12,21 +12,42 @@ A surface maps the name of each interface to a list of strings:
 import inspect
 import json
 import re
+import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass, is_dataclass
-from enum import Enum
+from datetime import UTC, datetime
+from enum import Enum, StrEnum
 from importlib import import_module
 from pathlib import Path
-from typing import Any, get_args, get_type_hints
+from typing import Any, Literal, get_args, get_origin, get_type_hints
 
 import msgspec
+from babel import Locale
+from pydantic import BaseModel
 
 import orderwright
+from orderwright.application import stock_and_cancellation_csv
+from orderwright.application.api import error_responses
+from orderwright.application.bundles import csv_file as bundle_csv
+from orderwright.application.files.csv_reader import Column
+from orderwright.application.imports.mapping import TableMapping
+from orderwright.application.intake import reply_codec
+from orderwright.application.outgoing_webhooks import message_builder
+from orderwright.application.ports.messaging import INTAKE_QUEUE, REPLY_QUEUE_PREFIX
 from orderwright.application.settings import runtime_settings, startup_settings
+from orderwright.application.shipping import shipment_csv
 from orderwright.commands import Command
+from orderwright.entrypoints.bootstrap import service_protocol
+from orderwright.entrypoints.cli import exit_codes
+from orderwright.entrypoints.testing import fixtures
 from orderwright.entrypoints.web.api.openapi import openapi_document
 from orderwright.events import Event
+from orderwright.infrastructure.gateways.mail import template_context, template_validation
+from orderwright.infrastructure.messaging import signing
+from orderwright.infrastructure.messaging.settings import BrokerSettings
+from orderwright.infrastructure.outbox import writer as outbox_writer
 from orderwright.infrastructure.postgres.projections import READ_MODELS
+from orderwright.infrastructure.simulator.settings import Behavior
 from tools.reference import cli, webhook_events
 
 Surface = dict[str, list[str]]
@@ -44,8 +65,12 @@ PROTOCOL_METHODS = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__iter_
 
 def describe() -> Surface:
     """Return the surface of the Orderwright on the import path."""
-    commands = _command("orderwright", cli.get_command(cli.app))
-    return dict(sorted([*_python(), *commands, *_settings(), *_http(), *_webhooks(), *_metrics(), *_tables()]))
+    surface = dict(_command("orderwright", cli.get_command(cli.app)))
+    for entries in (_python, _settings, _http, _services, _webhooks, _messages, _files, _templates, _metrics, _tables):
+        surface.update(entries())
+    surface["cli exit codes"] = [f"{name}={code}" for name, code in vars(exit_codes).items() if isinstance(code, int)]
+    surface["cli --behaviour"] = list(_model_fields(Behavior))
+    return dict(sorted(surface.items()))
 
 
 def incompatibilities(released: Surface, current: Surface) -> list[str]:
@@ -97,6 +122,7 @@ def _broken_calls(before: list[_Parameter], after: list[_Parameter]) -> Iterator
 
 
 def _python() -> Entries:
+    yield "python fixtures", [name for name in vars(fixtures) if name.startswith("orderwright_")]
     [names_file] = ROOT.glob("tests/**/public_names.txt")  # its folder differs between releases
     listed = names_file.read_text(encoding="utf-8")
     for module in (import_module(f"orderwright{suffix}") for suffix in MODULES):
@@ -172,6 +198,26 @@ def _settings() -> Entries:
     for name, field in fields.items():
         if choices := cli._choices(field.annotation):
             yield f"settings {name}", [str(choice) for choice in choices]
+        if nested := [path for path in _model_fields(field.annotation) if not path.startswith("=")]:
+            yield f"settings {name} fields", nested
+    defaults = {name: field.default for name, field in fields.items() if isinstance(field.default, int | float | str)}
+    yield "settings defaults", [f"{name}={value}" for name, value in defaults.items()]
+
+
+def _model_fields(annotation: Any, path: str = "") -> Iterator[str]:
+    """Flatten the Pydantic models in a type into `field`, `field.nested` and `field=choice`."""
+    if get_origin(annotation) is Literal:
+        yield from (f"{path}={choice}" for choice in get_args(annotation))
+    elif inspect.isclass(annotation) and issubclass(annotation, Enum):
+        yield from (f"{path}={member.value}" for member in annotation)
+    elif inspect.isclass(annotation) and issubclass(annotation, BaseModel):
+        for name, field in annotation.model_fields.items():
+            nested = f"{path}.{field.alias or name}".lstrip(".")
+            yield nested
+            yield from _model_fields(field.annotation, nested)
+    else:
+        for argument in get_args(annotation):
+            yield from _model_fields(argument, path)
 
 
 def _http() -> Entries:
@@ -191,10 +237,34 @@ def _http() -> Entries:
             requests.append(parameters)
     for name, schema in schemas.items():
         yield f"http {name}", list(_types("", schema))
-    for name in _referenced(requests, schemas):
+    yield from _inputs("http", requests, schemas)
+    problems = error_responses._TYPES.items()
+    yield "http problems", [f"{error_responses.TYPE_PREFIX}{name}={status}" for name, (_, status) in problems]
+
+
+def _services() -> Entries:
+    """Describe the protocol of custom HTTP services. Their responses are the input that must stay valid."""
+    document = service_protocol("")
+    schemas = document["components"]["schemas"]
+    responses = []
+    for path, operations in (document["paths"] | document.get("webhooks", {})).items():
+        for method, operation in operations.items():
+            parts = {f"{item['in']}:{item['name']}": item for item in operation.get("parameters", ())}
+            parts["body"] = operation.get("requestBody", {})
+            parts |= operation["responses"]
+            yield f"service {method.upper()} {path}", [text for item in parts.items() for text in _content(*item)]
+            responses.append(operation["responses"])
+    for name, schema in schemas.items():
+        yield f"service {name}", list(_types("", schema))
+    yield from _inputs("service", responses, schemas)
+
+
+def _inputs(kind: str, messages: object, schemas: dict[str, Any]) -> Entries:
+    """Describe the schemas of these messages as signatures, so that a new required field is incompatible."""
+    for name in _referenced(messages, schemas):
         required = schemas[name].get("required", ())
         if fields := schemas[name].get("properties"):
-            yield f"http {name}()", ["*", *(field + "=" * (field not in required) for field in fields)]
+            yield f"{kind} {name}()", ["*", *(field + "=" * (field not in required) for field in fields)]
 
 
 def _content(name: str, item: dict[str, Any]) -> Iterator[str]:
@@ -226,6 +296,8 @@ def _referenced(value: object, schemas: dict[str, Any]) -> set[str]:
 
 
 def _webhooks() -> Entries:
+    body = json.loads(message_builder._body("order.closed", datetime.now(UTC), 1, {}))
+    yield "webhook envelope", [*body, f"version={body['version']}"]
     for kind in webhook_events.EVENT_TYPES:
         yield f"webhook {kind.name}", list(_fields(webhook_events.payload_type(kind)))
 
@@ -239,17 +311,56 @@ def _fields(annotation: Any, prefix: str = "") -> Iterator[str]:
         yield from _fields(argument, prefix)
 
 
+def _messages() -> Entries:
+    broker = BrokerSettings(url="memory://")
+    yield "message queues", [INTAKE_QUEUE, REPLY_QUEUE_PREFIX, broker.dead_queue]
+    yield "message headers", [signing.KEY, signing.SIGNATURE]
+    yield "message reply", list(_model_fields(reply_codec._Reply))
+
+
+def _files() -> Entries:
+    """Describe order mappings, and the headers that each column of a CSV file accepts."""
+    yield "file mapping", list(_model_fields(TableMapping))
+    for kind, module in {"stock": stock_and_cancellation_csv, "bundles": bundle_csv, "shipments": shipment_csv}.items():
+        headers = set()
+        for value in vars(module).values():
+            for column in value if isinstance(value, tuple) else [value]:
+                if isinstance(column, Column):
+                    headers.update(f"{column.name}={header}" for header in (column.name, *column.synonyms))
+        yield f"file {kind}", sorted(headers)
+    for quantity in ("quantity", "received", "adjusted", "expected", "counted"):
+        yield f"file stock {quantity}", list(getattr(stock_and_cancellation_csv, f"_{quantity.upper()}"))
+
+
+def _templates() -> Entries:
+    """Describe the files that a shop can override, and the variables and texts that its versions use."""
+    for name, samples in template_context.EMAIL_SAMPLES.items():
+        variables = template_context.build_context(samples[0], Locale("en"), template_validation.TrackingLinks())
+        yield f"template {name}", sorted({*variables, *template_validation.COMMON_VARIABLES})
+    emails = Path(template_context.__file__).with_name("templates")
+    page = ROOT / "entrypoints/web/customer/templates"
+    for name, folder in {"emails": emails, "customer page": page}.items():
+        yield f"template files of {name}", sorted(path.relative_to(folder).as_posix() for path in folder.rglob("*.*"))
+    yield "template texts of customer page", list(tomllib.loads((page / "en.toml").read_text(encoding="utf-8")))
+
+
 def _metrics() -> Entries:
     """Read the manual, because `tests/system/e2e/test_prometheus.py` checks that it lists exactly the exported metrics."""
     manual = (ROOT / "docs/operations/monitoring.md").read_text(encoding="utf-8")
     has_label_column = "| Labels |" in manual  # the manual of 0.2.0; later ones write `name{label}`
     for name, labels, next_cell in re.findall(r"\| `(orderwright_\w+)(\{[\w,]+\})?` \|([^|]*)", manual):
         yield f"metric {name}", re.findall(r"\w+", next_cell if has_label_column else labels)
+    rules = (ROOT / "deploy/prometheus/alerts.yml").read_text(encoding="utf-8")
+    yield "metric alerts", re.findall(r"alert: (\w+)", rules)
 
 
 def _tables() -> Entries:
     for model in READ_MODELS.values():
         yield from ((f"table {table.name}", list(table.columns)) for table in model.tables)
+    yield "table projections", list(READ_MODELS)
+    yield "table orderwright_outbox", re.findall(r"(?m)^    ([a-z_]+ [a-z]+)", outbox_writer.SCHEMA[0])
+    [kinds] = [cls for cls in StrEnum.__subclasses__() if cls.__name__ == "Kind" and "MONEY_OWED" in cls.__members__]
+    yield "table attention_items_v1 kinds", [kind.value for kind in kinds]  # the module differs between releases
 
 
 if __name__ == "__main__":

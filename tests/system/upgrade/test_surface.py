@@ -44,7 +44,7 @@ def test_a_signature_must_accept_every_released_call(before, after, problems):
     assert found == [f"f(): {problem}" for problem in problems]
 
 
-@pytest.mark.parametrize("kind", ["python", "cli", "settings", "http", "webhook", "metric", "table"])
+@pytest.mark.parametrize("kind", sorted({name.split()[0].removesuffix("()") for name in RELEASED}))
 def test_each_kind_of_interface_may_gain_members_but_not_lose_them(kind):
     name = next(name for name, members in RELEASED.items() if name.startswith(kind) and members and "()" not in name)
     first, *others = RELEASED[name]
