@@ -26,7 +26,7 @@ def test_applied_settings_are_logged_with_their_version() -> None:
 
 
 def test_rejected_emails_are_recorded_with_the_expected_prefix() -> None:
-    assignments = [ast.unparse(node) for node in syntax_nodes("domain/process/steps") if isinstance(node, ast.Assign)]
+    assignments = [ast.unparse(node) for node in syntax_nodes("domain/process/orders") if isinstance(node, ast.Assign)]
     assert any(line.startswith(f"detail = f'{EMAIL_REJECTED}") for line in assignments)
 
 
