@@ -7,7 +7,9 @@ BIN := .venv/bin
 ARGS ?=
 # Tests that use servers often wait, so one more process than there are cores is faster.
 JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
-PYTEST := $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
+# The quick tests rarely wait, and each further process would collect them all again.
+test-unit test: JOBS = auto
+PYTEST = $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
 # Exit code 5 means that no test was selected, which happens when ARGS matches only tests of another target.
 OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; }
 # Without a bytecode cache, every subprocess compiles all its imports again.
@@ -27,7 +29,7 @@ demo: venv-run ## process all sample orders and show the result (ARGS goes to th
 
 .PHONY: test-unit
 test-unit: venv-dev ## run tests/unit, which needs no database
-	@$(PYTEST) -n auto -m "not night" -o testpaths="tests/unit" $(ARGS) $(OR_NONE)
+	@$(PYTEST) -m "not night" -o testpaths="tests/unit" $(ARGS) $(OR_NONE)
 
 .PHONY: test
 test: venv-dev ## run tests/unit and tests/features (ARGS goes to pytest; SEED=7 or SEED=random)
