@@ -73,6 +73,18 @@ def is_capture_id(fulfillment_id: str) -> bool:
     return "+s" in fulfillment_id
 
 
+def capture_without_call(
+    order_id: str, edit: int, *, reference: str, amount: Money, at: datetime
+) -> list[PaymentEvent]:
+    """Return the events for an edit's payment that the checkout or a person has captured at the provider."""
+    key = key_of(order_id, edit, "capture")
+    capture = capture_id(order_id, edit)
+    return [
+        events.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=at),
+        events.Captured(key=key, fulfillment_id=capture, reference=reference, amount=amount, at=at),
+    ]
+
+
 def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # noqa: PLR0911 - one case per event
     """Return the state after applying an event for which `edit_of` is not 0."""
     if isinstance(event, events.AuthorizationStarted):
@@ -87,7 +99,7 @@ def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # no
             status: Literal["captured", "authorized"] = "captured" if event.taken else "authorized"
             return replace(ended, status=status, reference=event.reference, amount=event.amount)
         case events.Captured():
-            return replace(ended, status="captured")
+            return replace(ended, status="captured", amount=event.amount)
         case events.CaptureFailed() | events.OperationNotDone(operation="capture"):
             return replace(ended, status="uncapturable", code=getattr(event, "code", "not_done"))
         case events.Voided():

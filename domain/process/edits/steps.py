@@ -7,7 +7,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.events import EditRefused, HoldReason
-from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, key_of
+from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, capture_without_call, key_of
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -193,13 +193,7 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
     """Return the capture of a payment that the checkout has taken. As for a parcel, it needs no call."""
     if not (isinstance(event, payments.Authorized) and event.taken):
         return []
-    key = key_of(order_id, number, "capture")
-    capture = capture_id(order_id, number)
-    amount = event.amount
-    return [
-        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=event.at),
-        payments.Captured(key=key, fulfillment_id=capture, reference=event.taken, amount=amount, at=event.at),
-    ]
+    return capture_without_call(order_id, number, reference=event.taken, amount=event.amount, at=event.at)
 
 
 def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:

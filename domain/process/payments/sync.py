@@ -13,6 +13,7 @@ from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
 from orderwright.domain.outside import PaymentState
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import APPROVED
+from orderwright.domain.payment.surcharge import capture_without_call
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
@@ -26,8 +27,9 @@ def compare(
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
     before = view.payment
     stream = payment_stream(view.order_id)
+    events = list(_captures_of_waiting_edits(view, states, now))
+    view = extend(view, stream, events)
     states = {token: state for token, state in states.items() if not _is_being_charged(view, token, state)}
-    events: list[payments.PaymentEvent] = []
     for state in states.values():
         found = list(differences(view.order_id, view.payment, state, now))
         view = extend(view, stream, found)
@@ -75,6 +77,20 @@ def reverses_payment(payment: payments.Payment, event: object) -> bool:
             return payment.disputes[reference].lost is not False
         case _:
             return False
+
+
+def _captures_of_waiting_edits(
+    view: OrderView, states: Mapping[str, PaymentState], now: datetime
+) -> Iterator[payments.PaymentEvent]:
+    """Yield the capture of each edit's payment that a person has captured while the step `surcharge` was waiting."""
+    by_reference = {state.reference: state for state in states.values()}
+    for number, surcharge in view.payment.surcharges.items():
+        state = by_reference.get(surcharge.reference)
+        is_waiting = surcharge.status == "authorized" and surcharge.open is None
+        if is_waiting and state and state.captured.amount and not state.capturable:
+            yield from capture_without_call(
+                view.order_id, number, reference=state.reference, amount=state.captured, at=now
+            )
 
 
 def _is_being_charged(view: OrderView, token: str, state: PaymentState) -> bool:

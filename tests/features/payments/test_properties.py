@@ -36,6 +36,12 @@ REGRESSIONS = {
     "staff capture part of an authorization whose response was lost": (
         "stored multicapture: lose_response; submit; capture 1000 false"
     ),
+    "staff capture an edit's payment during a hold": (
+        "automatic: lag stripe_refund; submit; edit add manual session; capture"
+    ),
+    "staff capture part of an edit's payment during a hold, and release the order": (
+        "automatic: lag stripe_refund; submit; edit add manual session; capture 300 true; poll; release"
+    ),
     "a single capture releases the money for a parcel on the pick list": (
         "digital: submit; wait 130; new_payment stored; wait 10050"
     ),
