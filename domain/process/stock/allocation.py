@@ -222,10 +222,10 @@ def available_units(
 ) -> dict[tuple[str, str], int]:
     """Return the units that older orders leave for this one, by (warehouse, sku). Only `demand` is sure to be counted."""
     tracked = _tracked(context.warehouses, context)
+    places = _places(view, context)
     available = {}
     for sku, quantity in by_sku(demand).items():
-        place = _place(view, sku, context)
-        left = context.stock.available_to(view.order_id, sku, tracked, needed=quantity, since=place)
+        left = context.stock.available_to(view.order_id, sku, tracked, needed=quantity, since=places.get(sku))
         for warehouse in warehouses:
             if warehouse.id in tracked:
                 available[warehouse.id, sku] = left[warehouse.id]
@@ -238,27 +238,31 @@ def _tracked(warehouses: Sequence[Warehouse], context: Context) -> list[str]:
     return [warehouse.id for warehouse in warehouses if not context.policy.setup_of(warehouse.id).untracked]
 
 
-def _place(view: OrderView, sku: str, context: Context) -> datetime | None:
-    """Return the order's place in the SKU's queue, or None if it must join at the end.
+def _places(view: OrderView, context: Context) -> dict[str, datetime]:
+    """Return the order's place in the queue of each SKU. It must join the queue of any other SKU at the end.
 
     The place is the time of the first allocation, or of a later edit that first added the SKU. The order keeps it when
     it loses units.
     """
     order = view.order
+    places: dict[str, datetime] = {}
     if order.first_planned_at is None:
-        return None
-    streams = [stock_stream(item.warehouse, sku) for item in order.backorders if item.units.sku == sku]
-    for stream in streams:
+        return places
+    for item in order.backorders:
+        stream = stock_stream(item.warehouse, item.units.sku)
         since = context.stock[stream].claim_of(view.order_id).since if stream in context.stock else None
         if since:
-            return since
-    edit = min((line.edit for line in view.placed.lines if line.sku == sku), default=None)
-    if edit == 0:  # the SKU was submitted with the order
-        return order.first_planned_at
-    if edit is None or edit > len(order.edits):  # the edit is only a preview
-        return None
-    added_at = order.edits[edit - 1].applied_at
-    return max(order.first_planned_at, added_at) if added_at else None
+            places.setdefault(item.units.sku, since)
+    first_edits: dict[str, int] = {}
+    for line in view.placed.lines:
+        first_edits[line.sku] = min(line.edit, first_edits.get(line.sku, line.edit))
+    for sku, edit in first_edits.items():
+        if edit > len(order.edits):  # the edit is only a preview
+            continue
+        added_at = order.edits[edit - 1].applied_at if edit else order.first_planned_at
+        if added_at:
+            places.setdefault(sku, max(order.first_planned_at, added_at))
+    return places
 
 
 def _route(
@@ -397,6 +401,7 @@ def update_backorders(
     view: OrderView, backorders: Sequence[orders.Backorder], needed: Mapping[str, int], context: Context
 ) -> Changes:
     """Update the queues to match the order's new `backorders`. It keeps the reserved units that are still `needed`."""
+    places = _places(view, context)
     last_place = _last_place(backorders, context)
     claims = {}
     for stream, missing in _by_stream(backorders).items():
@@ -404,7 +409,7 @@ def update_backorders(
         stock = context.stock[stream]
         still_needed = min(stock.backorders.get(view.order_id, 0), needed.get(sku, 0))
         quantity = max(missing, still_needed)
-        since = _place(view, sku, context) or last_place
+        since = places.get(sku, last_place)
         claim = replace(stock.claim_of(view.order_id), since=since, reserved=quantity - missing)
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
     return _update_queues(view, claims, context)
@@ -425,6 +430,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
         return ()
     needed = by_sku(order.to_plan())
     bundles = _waiting_bundles(view.placed, order.backorders)
+    places = _places(view, context)
     claims = []
     for stream, missing in _by_stream(order.backorders).items():
         warehouse, sku = warehouse_and_sku(stream)
@@ -433,7 +439,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
         quantity = missing if is_stopped else needed.get(sku, 0)
         claim = replace(
             context.stock[stream].claim_of(view.order_id),
-            since=_place(view, sku, context) or context.now,
+            since=places.get(sku, context.now),
             reserved=quantity - missing,
             bundle=bundles.get(sku, ()),
         )
@@ -456,6 +462,7 @@ def _claims(
     usable = sorted(_tracked(warehouses, context))
     only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
     bundles = _waiting_bundles(placed, backorders)
+    places = _places(view, context)
     last_place = _last_place(backorders, context)
     dropshipped = {sku for item in warehouses if item.id not in usable for sku in context.policy.setup_of(item.id).skus}
     needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
@@ -465,7 +472,7 @@ def _claims(
         needs_no_stock = sku in dropshipped and sku not in bundles
         quantity = missing if needs_no_stock else needed.get(sku, missing)
         claim = stocks.Claim(
-            since=_place(view, sku, context) or last_place,
+            since=places.get(sku, last_place),
             reserved=quantity - missing,
             only_at=only_at,
             bundle=bundles.get(sku, ()),

@@ -108,7 +108,7 @@ def ignore_cancellations(view, edit):
         (stock_count, "movements", lambda _event: Counter(), "stock", 3),
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
-        (allocation, "_place", lambda *_: None, "overtaken", 5),
+        (allocation, "_places", lambda *_: {}, "overtaken", 5),
         (edits, "payment_must_wait", lambda _view: False, "early", 2018),
         (edits, "_spare", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),

@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
@@ -19,6 +20,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.stock import allocation
 from orderwright.domain.stock import StockReceived
 from tests.kit.orders import NOON, POT
 from tests.kit.servers.postgres import ACCEPT_DATA_LOSS_ENV
@@ -64,6 +66,33 @@ def test_concurrent_workers_and_repeats_give_one_parcel_per_order(shop):
     assert statuses == ["applied", "duplicate"]
     assert [plans_and_parcels(shop, order_id) for order_id in orders] == [(2, 1)] * 3
     assert shop.stock("sku29").on_hand == 0
+
+
+def lines_run_by_allocation(skus):
+    """Count the source lines that the allocation step runs to fill a backorder. Unlike time, the count never varies."""
+    executed = 0
+
+    def trace(frame, event, _argument):
+        nonlocal executed
+        if frame.f_globals is not vars(allocation):
+            return None
+        executed += event == "line"
+        return trace
+
+    with closing(InProcessPipeline(FaultyMemory(), RecordingGateway())) as shop:
+        delivery = backorder(shop, ["o1"], lines=skus)
+        previous = sys.gettrace()
+        sys.settrace(trace)
+        try:
+            receive(shop, delivery)
+            drive(shop, lambda: not shop.stock("sku0").backordered)
+        finally:
+            sys.settrace(previous)
+    return executed
+
+
+def test_the_work_to_fill_a_backorder_is_linear_in_its_skus():
+    assert 0 < lines_run_by_allocation(200) <= 10 * lines_run_by_allocation(20)
 
 
 def test_the_largest_delivery_is_planned_once(shop):
