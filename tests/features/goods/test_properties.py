@@ -22,7 +22,7 @@ from orderwright.domain.process.stock import allocation, promise_dates, stock_lo
 from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 
-SLOW_SEEDS = [*range(6, 30), 2030]
+SLOW_SEEDS = range(6, 30)
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
 """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
 
@@ -46,7 +46,9 @@ def is_found(invariant, known_seed):
     return False
 
 
-@pytest.mark.parametrize("seed", [*range(6), *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)])
+@pytest.mark.parametrize(
+    "seed", [*range(6), 2030, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
+)
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed)
     assert not violations, "\n".join([*model.log, *violations])
