@@ -10,23 +10,24 @@ from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import fraud_alerts
-from orderwright.domain.process.payments.balance import balance, refund_limit, unexplained_external_refunds
+from orderwright.domain.process.payments.balance import balance, refund_limit
 from orderwright.domain.process.payments.money_owed import wait_for_payment
 
 
 def shortfall_items(view: OrderView) -> Iterator[Item]:
-    if not unexplained_external_refunds(view, view.placed.total.currency):
+    if not (view.payment.external_refunds or view.payment.disputes):
         return
     money = balance(view)
     if money.shortfall:
         amount = view.money(money.shortfall)
         key = f"shortfall-{money.shortfall}"
         cause = "lost in a dispute" if money.lost else "refunded at the provider"
+        reason = "Goods shipped" if money.shipped else "Staff paid the customer back"
         yield Item(
             kind=Kind.SHORTFALL,
             key=key,
             tag=f"{format_money(amount)} short",
-            problem=f"Goods shipped, but {format_money(amount)} was {cause}",
+            problem=f"{reason}, but {format_money(amount)} was {cause}",
             action="Recover the goods or the money, or accept the loss; then dismiss this item.",
             actions=(dismiss_action(view, key),),
             amount=amount,

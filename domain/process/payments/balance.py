@@ -29,7 +29,8 @@ class Balance:
     - `disputed`, `lost`: open and lost disputes.
     - `kept`: received, less approved refunds, external refunds and lost disputes.
     - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
-    - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back.
+    - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back, and money that
+      the customer got back twice.
     """
 
     received: int
@@ -59,6 +60,7 @@ def balance(view: OrderView) -> Balance:
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
     overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
     missing = shipped.amount - (kept - repaid(view))
+    taken_back = unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=received,
@@ -69,7 +71,7 @@ def balance(view: OrderView) -> Balance:
         kept=kept,
         shipped=shipped.amount,
         overpaid=max(0, overpaid),
-        shortfall=max(0, min(unexplained_external_refunds(view, currency) - intended, missing)),
+        shortfall=max(0, min(taken_back, missing)),
     )
 
 
@@ -102,6 +104,13 @@ def failed_external_refunds(view: OrderView) -> int:
     unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
     kept = payment.most_refundable(currency) + payment.prepaid_remainder() + unpaid_again
     return min(total, kept - balance(view).overpaid)
+
+
+def _returned_twice(view: OrderView, currency: str) -> int:
+    """Return the part of a rejected payment that staff paid back themselves, and that the provider also refunded."""
+    returned = view.payment.returned_credit(currency)
+    excess = returned + repaid(view) - view.payment.captured_externally(currency)
+    return max(0, min(returned, excess))
 
 
 def _prepaid_total(payment: Payment) -> int:

@@ -42,6 +42,9 @@ REGRESSIONS = {
     "staff capture part of an edit's payment during a hold, and release the order": (
         "automatic: lag stripe_refund; submit; edit add manual session; capture 300 true; poll; release"
     ),
+    "staff refund a mismatched payment in full after a clerk has repaid its excess": (
+        "automatic too_much: submit; race 6 stripe_refund; clerk 1"
+    ),
     "a single capture releases the money for a parcel on the pick list": (
         "digital: submit; wait 130; new_payment stored; wait 10050"
     ),
