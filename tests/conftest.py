@@ -70,9 +70,10 @@ def _clean_environment() -> Iterator[None]:
 
 @pytest.fixture(scope="session", autouse=True)
 def _plain_tracebacks_in_logs() -> Iterator[None]:
-    """Unless a command has configured logging, structlog needs over a second to draw a traceback with Rich."""
+    """Until a command configures logging, structlog draws each traceback with Rich, which takes over a second."""
+    default_renderer = structlog._config._BUILTIN_DEFAULT_PROCESSORS[-1]
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(structlog.dev.RichTracebackFormatter, "__call__", staticmethod(structlog.dev.plain_traceback))
+        patch.setattr(default_renderer, "_exception_formatter", structlog.dev.plain_traceback)
         yield
 
 
@@ -140,9 +141,11 @@ def make_postgres(tmp_path: Path) -> Iterator[Callable[[], EmbeddedPostgres]]:
 
 @pytest.fixture(scope="session")
 def rabbitmq(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    node, cleanup = new_rabbitmq(tmp_path_factory.mktemp("rabbitmq"))
-    yield node.start()
-    cleanup()
+    """Keep the data in memory: on a busy disk, the fsync calls of a new quorum queue can exceed a client's timeout."""
+    with memory_directory(tmp_path_factory.mktemp("rabbitmq")) as directory:
+        node, cleanup = new_rabbitmq(directory)
+        yield node.start()
+        cleanup()
 
 
 @pytest.fixture

@@ -339,7 +339,7 @@ class GatewayContract:
 
         def refund_and_poll() -> None:
             assert isinstance(harness.outside.payments.refund(request), Pending)
-            await_that(lambda: isinstance(harness.outside.payments.inquire(request), PaymentRefunded), within_s=10)
+            await_that(lambda: isinstance(harness.outside.payments.inquire(request), PaymentRefunded))
             assert isinstance(harness.outside.payments.refund(request), PaymentRefunded)
 
         assert harness.ledger_change(refund_and_poll)["refunded"] == 300

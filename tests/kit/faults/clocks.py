@@ -39,7 +39,7 @@ class Clock:
     def jump(self, to_s: float) -> None:
         """Set the offset in seconds and wait until the process has applied it."""
         _write(self._file, str(to_s))
-        await_that(lambda: abs(self.observed_offset_s() - to_s) < 60, within_s=10)
+        await_that(lambda: abs(self.observed_offset_s() - to_s) < 60)
 
     def observed_offset_s(self) -> float:
         """Return the offset that the process reports."""

@@ -2,12 +2,14 @@
 
 from unittest.mock import patch
 
+from argon2 import PasswordHasher
 from typer.testing import CliRunner, Result
 
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 
 PASSWORD = "four plain words here"
+CHEAP_HASHER = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
 
 
 def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
@@ -17,6 +19,7 @@ def users(database: str, *arguments: str, password: str = PASSWORD) -> Result:
 
 
 def add_users(database: str, *roles: Role) -> None:
-    """Add one user per role, named after the role."""
-    for role in roles:
-        assert users(database, "add", role.value, "--role", role.value).exit_code == 0
+    """Add one user per role, named after the role. A hash states its own cost, so these users also sign in cheaply."""
+    with patch("orderwright.entrypoints.web.dashboard.passwords._HASHER", CHEAP_HASHER):
+        for role in roles:
+            assert users(database, "add", role.value, "--role", role.value).exit_code == 0

@@ -1,13 +1,13 @@
 """Run the commands of the how-to guides in sequence against one installation."""
 
 import re
-import socket
 from collections.abc import Callable
 from pathlib import Path
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.docs.page import Page
+from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
 RUNNING = Page("docs/operations/one-server.md")
@@ -23,19 +23,13 @@ PAGES = [
 ]
 
 
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
 def test_documented_commands_succeed_and_produce_the_documented_events(
     tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
 ) -> None:
     start, stop, migrate = RUNNING.shell_blocks_under("Run the pipeline")
     with command_runner(tmp_path, make_postgres().start().dsn) as runner:
         runner.run(migrate)
-        runner.run(start.replace("8077", str(free_port())))
+        runner.run(start.replace("8077", str(reserve_port())))
         await_that(lambda: runner.call("doctor")[0] == 0, within_s=60)
         with runner.assert_state_restored():
             for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):

@@ -3,7 +3,6 @@
 import os
 import re
 import shutil
-import socket
 from pathlib import Path
 
 import pytest
@@ -11,21 +10,16 @@ import pytest
 from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook
 from tests.kit.docs.page import Page, run_script
+from tests.kit.servers.ports import reserve_port
 
 PAGE = Page("docs/how-to/external-services.md")
 STRIPE = Page("docs/how-to/stripe.md")
 
 
-def free_port() -> str:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return str(probe.getsockname()[1])
-
-
 def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -> None:
     if not (shutil.which("openssl") and shutil.which("curl")):
         pytest.skip("openssl or curl is not installed")
-    (start, send), port = PAGE.blocks("sh"), free_port()
+    (start, send), port = PAGE.blocks("sh"), str(reserve_port())
     start = start.strip()
     wait = "until curl -sf http://127.0.0.1:8080/healthz; do sleep 0.1; done"
     script = f"{start} &\n{wait}\n{send}\norderwright doctor || true".replace("8080", port)

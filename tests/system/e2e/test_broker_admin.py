@@ -27,6 +27,7 @@ from tests.kit.contracts.inbox import TIMEOUT_S, Inbox
 from tests.kit.faults.rabbitmq import control
 from tests.kit.program import Program
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
+from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.rabbitmq import RabbitNode, required_script
 from tests.kit.waiting import await_that
 
@@ -47,10 +48,11 @@ def cli(tmp_path: Path) -> Program:
 
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RabbitNode]:
-    node = RabbitNode(tmp_path_factory.mktemp("rabbitmq-admin"), required_script())
-    node.start()
-    yield node
-    node.stop()
+    with memory_directory(tmp_path_factory.mktemp("rabbitmq-admin")) as directory:
+        node = RabbitNode(directory, required_script())
+        node.start()
+        yield node
+        node.stop()
 
 
 @contextmanager
@@ -288,7 +290,7 @@ def test_wrong_queue_type_fails_the_check_with_a_fix(node: RabbitNode, cli: Prog
 
 def test_lower_max_length_is_only_a_warning(node: RabbitNode) -> None:
     url = create_vhost(node, "short")
-    connect(BrokerSettings(url=url, max_length=500)).declare([*STEP_QUEUES, "ow_orders"])
+    connect(BrokerSettings(url=url, max_length=500, io_timeout_s=TIMEOUT_S)).declare([*STEP_QUEUES, "ow_orders"])
     results = run_check(url)["ow_risk"]
     assert results.state == "warn"
     assert "x-max-length: '500', expected '100000'" in results.why

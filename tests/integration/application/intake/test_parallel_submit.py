@@ -84,7 +84,7 @@ def test_interrupted_submission_reports_the_accepted_count(tmp_path: Path) -> No
 
 def test_children_exit_with_the_parent(tmp_path: Path) -> None:
     child_pid = int(submit(tmp_path, "orphan").error)
-    await_that(lambda: find_process(child_pid) is None, within_s=10)
+    await_that(lambda: find_process(child_pid) is None)
 
 
 def test_exception_in_a_child_is_raised_in_the_parent(tmp_path: Path) -> None:

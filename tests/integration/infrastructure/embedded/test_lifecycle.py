@@ -126,7 +126,7 @@ def test_a_zombie_is_not_a_running_server(server: EmbeddedPostgres, directory: P
         assert read_ownership(owner) == "owns"
         dead = server.status().pid
         kill(dead)
-        await_that(lambda: not server.status().running, within_s=10)
+        await_that(lambda: not server.status().running)
         server.start()
         assert server.owns
         assert server.status().pid != dead
@@ -150,7 +150,7 @@ def test_process_that_reuses_the_server_pid_is_not_signalled(
 ) -> None:
     write_row(server.start().dsn)
     kill(server.status().pid)
-    await_that(lambda: not server.status().running, within_s=10)
+    await_that(lambda: not server.status().running)
     pid_file = directory / "data" / "postmaster.pid"
     lines = pid_file.read_text().splitlines()
     pid_file.write_text("\n".join([str(unrelated_process.pid), *lines[1:]]) + "\n")

@@ -65,7 +65,7 @@ class TestPoisonMessages(PoisonMessageContract):
 class TestPgmqBroker(BrokerContract):
     @pytest.fixture
     def broker(self, database: str) -> Broker:
-        return connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=2, io_timeout_s=1.0))
+        return connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=2))
 
     def delete_queue(self, broker: Broker, queue: str) -> None:
         run(broker.settings.postgres_dsn, "SELECT pgmq.drop_queue(%s)", queue)

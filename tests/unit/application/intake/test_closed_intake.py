@@ -98,12 +98,12 @@ def test_queued_orders_wait_until_the_intake_reopens(
 ) -> None:
     publisher = broker.publisher()
     publisher.declare([INTAKE_QUEUE])
-    await_that(lambda: worker._is_paused, within_s=10)
+    await_that(lambda: worker._is_paused)
     for number in range(3):
         publisher.publish([Outbound(queue=INTAKE_QUEUE, body=encoded(document(order_id=f"A-{number}")))])
     assert store.orders() == []
     switch.is_open = True
-    await_that(lambda: len(store.orders()) == 3, within_s=10)
+    await_that(lambda: len(store.orders()) == 3)
     publisher.close()
 
 
@@ -111,15 +111,15 @@ def test_orders_received_just_before_closing_are_accepted_after_reopening(
     broker: Broker, worker: IntakeConsumer, store: FaultyStore, switch: IntakeSwitch
 ) -> None:
     switch.is_open = True
-    await_that(lambda: not worker._is_paused, within_s=10)
+    await_that(lambda: not worker._is_paused)
     switch.is_cached_open = True
     switch.is_open = False
     publisher = broker.publisher()
     publisher.declare([INTAKE_QUEUE])
     publisher.publish([Outbound(queue=INTAKE_QUEUE, body=encoded(document(order_id="A-1")))])
     switch.is_cached_open = False
-    await_that(lambda: worker._is_paused, within_s=10)
+    await_that(lambda: worker._is_paused)
     assert store.orders() == []
     switch.is_open = True
-    await_that(lambda: store.orders() == ["A-1"], within_s=10)
+    await_that(lambda: store.orders() == ["A-1"])
     publisher.close()
