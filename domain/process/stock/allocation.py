@@ -5,7 +5,7 @@ Digital products need no stock, so the step marks them as delivered immediately.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
@@ -52,6 +52,8 @@ def begin_allocate(view: OrderView, key: JobKey, context: Context) -> StepResult
     """Allocate the order's stock, or pause its backorders if a hold or a custom step stops it."""
     if view.order.holds or blocks(view, "allocate"):
         return _pause_backorders(view, context)
+    if _was_queued_without_place(view, context):
+        return _record_place(view, context)
     # The allocation delivers the digital lines, and a wait or a hold may have outlasted the authorization.
     _, digital = split_physical_and_digital(view.order)
     deferral = defer_until_payable(view, context) if digital else None
@@ -101,6 +103,19 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
     again_after = context.policy.backorder_recheck if joined else None
     return StepResult(changes=changes, again_after=again_after, wakes=_orders_behind_bundles(view, claims, context))
+
+
+def _was_queued_without_place(view: OrderView, context: Context) -> bool:
+    """Return whether an earlier release queued the order. It then counts as older than all orders that have a place."""
+    queues = [context.stock[stream] for stream in backordered_stock(view)]
+    return any(view.order_id in stock.backorders and not stock.claim_of(view.order_id).since for stock in queues)
+
+
+def _record_place(view: OrderView, context: Context) -> StepResult:
+    """Record the order's true age before it allocates, so that it takes no units from older orders."""
+    demand, _ = split_physical_and_digital(view.order)
+    claims = _claims(view, view.order.backorders, candidate_warehouses(view, demand, context), context)
+    return StepResult(changes=_update_queues(view, claims, context), again_after=timedelta(0))
 
 
 def _orders_behind_bundles(

@@ -13,6 +13,8 @@ from orderwright.application.ports.dead_letters import Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.stock import allocation
+from orderwright.domain.stock import Backorder
 from tests.kit.memory.dead_letters import MemoryDeadLetters
 from tests.kit.shop.shop import Shop
 
@@ -80,6 +82,24 @@ def test_a_ship_complete_order_ships_when_its_last_units_arrive(shop):
     assert (shop.backorders("complete"), shop.served("later")) == ({1: 2}, [])
     shop.fill(cup=2)
     assert shop.served("complete", "later") == ["complete"]
+
+
+@pytest.mark.parametrize("first_job", ["older", "newer"])
+def test_backorders_of_an_earlier_release_are_served_oldest_first(shop, monkeypatch, first_job):
+    def claims_without_a_place(view, backorders, *_):
+        [backorder] = backorders
+        return {f"stock-{backorder.warehouse}+pot": Backorder(order_id=view.order_id, quantity=2)}
+
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr(allocation, "_claims", claims_without_a_place)
+        shop.buy("older", country="DE", pot=2)
+        shop.buy("newer", pot=2)
+    with shop.delaying("older", "newer"):
+        shop.fill(pot=2)
+        shop.store.clock.advance(shop.policy.backorder_recheck)  # migration 0075 makes both jobs due
+        shop.slow.remove(first_job)
+        shop.work()
+    assert shop.served("older", "newer") == ["older"]
 
 
 def test_one_delivery_of_several_skus_serves_each_queue_oldest_first(shop):

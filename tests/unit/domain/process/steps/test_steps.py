@@ -190,7 +190,7 @@ def test_backorder_at_a_removed_warehouse_is_withdrawn() -> None:
     view = planned(authorized(), backorders=(waiting(units(CUPS), "gone"), waiting(units(POT))))
     removed_stream = processes.stock_stream("gone", "cup")
     assert removed_stream in steps.stock_to_begin(view, JobKey("o1", Step.ALLOCATE, 0, 2), [NORTH])
-    queued = stocks.Stock(backordered=3, backorders={"o1": 3})
+    queued = stocks.Stock(backordered=3, backorders={"o1": 3}, claims={"o1": stocks.Claim(since=NOON)})
     book = steps.StockBook(
         {CUPS_NORTH: (stocks.Stock(), 0), POT_NORTH: (stocks.Stock(), 0), removed_stream: (queued, 1)}
     )
