@@ -10,8 +10,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.ports.health_queries import Stall
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
@@ -20,7 +23,8 @@ from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.actions import NEEDS_PERSONAL_DATA, Action, ActionName, after_erasure
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.actions import NEEDS_PERSONAL_DATA, Action, ActionName
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.stock.attention import unknown_sku_item
 from orderwright.domain.streams import order_stream, warehouse_and_sku
@@ -97,13 +101,25 @@ class AttentionQuery:
         return self.projections(["attention"])[0].lag_s
 
     def _with_possible_actions(self, row: AttentionRow) -> AttentionRow:
+        """Apply what the row cannot know: whether a blocked order can be cancelled, and whether its data was erased."""
+        if row.kind == Kind.DISCARDED:
+            [view] = read_views(self.store, [row.order_id])
+            restore = Action(ActionName.RESTORE_DEAD_LETTER, number=row.dead_letter_id or 0)
+            if not view.can_cancel():
+                return row._replace(action="Restore it.", actions=(restore,))
+            cancel = Action(ActionName.CANCEL_ORDER, row.order_id)
+            return row._replace(action="Restore it, or cancel the order.", actions=(restore, cancel))
         if not any(action.name in NEEDS_PERSONAL_DATA for action in row.actions):
             return row
         placed = self.store.read({order_stream(row.order_id): 0})[0].event
         if not self.is_erased(placed.person.owner):
             return row
-        action, actions = after_erasure(row.order_id, row.action, row.actions)
-        return row._replace(action=action, actions=actions, command=actions[0].command)
+        [view] = read_views(self.store, [row.order_id])
+        for item in order_items(replace(view, is_erased=True)):
+            if item.key == row.key:
+                return row._replace(action=item.action, actions=item.actions, command=item.command)
+        show = Action(ActionName.SHOW_ORDER, row.order_id)  # the projector has yet to remove the row
+        return row._replace(action="Check whether it is resolved.", actions=(show,), command=show.command)
 
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
@@ -160,11 +176,6 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
     elif kind is Kind.DISCARDED:
         problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"
-        action = "Restore it, or cancel the order."
-        actions = (
-            Action(ActionName.RESTORE_DEAD_LETTER, number=dead_letter),
-            Action(ActionName.CANCEL_ORDER, row.order_id),
-        )
     elif kind is Kind.UNKNOWN_SKU and row.subject:
         item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
         problem = item.problem

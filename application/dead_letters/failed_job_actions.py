@@ -63,7 +63,11 @@ def plan_discard(
     )
     view = context.orders[job.order_id].view
     options = custom_step_options(view, job)
-    remedy = f"restore the dead letter, or run {options}" if options else "cancel the order or restore the dead letter"
+    remedy = (
+        "cancel the order or restore the dead letter" if view.can_cancel() else "to resume, restore the dead letter"
+    )
+    if options:
+        remedy = f"restore the dead letter, or run {options}"
     return Plan(
         request=request,
         state=DeadLetterState.DISCARDED,

@@ -57,7 +57,7 @@ def custom_step_options(view: OrderView, job: JobKey) -> str:
     order = shell_quote_id(job.order_id)
     parcel = f" --parcel {task.parcel}" if task.parcel else ""
     skip = f"orderwright steps skip {order} {task.step.name}{parcel} --reason <why>"
-    return skip if job.step is Step.UNDO else f"{skip}, or orderwright orders cancel {order}"
+    return skip if job.step is Step.UNDO or not view.can_cancel() else f"{skip}, or orderwright orders cancel {order}"
 
 
 def _job_advice(record: DeadLetterRecord, job: JobKey, view: OrderView) -> str:
@@ -68,7 +68,8 @@ def _job_advice(record: DeadLetterRecord, job: JobKey, view: OrderView) -> str:
     manual = DEFINITIONS[job.step].manual
     if manual and steps.can_resolve(view, job):
         return _unknown_outcome_advice(record, job, view, manual)
-    return _JOB.format(id=record.id, order=shell_quote_id(job.order_id))
+    cancel = f", and cancel the order: orderwright orders cancel {shell_quote_id(job.order_id)}"
+    return _JOB.format(id=record.id) + (cancel if view.can_cancel() else "")
 
 
 def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderView, manual: ManualResolution) -> str:
@@ -107,8 +108,7 @@ If you refunded it another way, such as by bank transfer, record that:
     orderwright dlq resolve {id} --happened --reference <the transfer> --reason <how you know>
 The rest of the order is not affected."""
 _JOB = """Fix the cause, then run: orderwright dlq retry {id} --reason <what changed>
-If it can never succeed: orderwright dlq discard {id} --reason <why>, \
-and cancel the order: orderwright orders cancel {order}"""
+If it can never succeed: orderwright dlq discard {id} --reason <why>"""
 _CUSTOM_STEP = """The worker failed to {job}.
 Fix the cause, then repeat the call with the same key: orderwright dlq retry {id} --reason <what changed>
 If it can never succeed: {options}"""

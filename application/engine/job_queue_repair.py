@@ -129,11 +129,11 @@ def _explain_stuck(view: OrderView, policy: Policy) -> StuckOrder:
     discarded = sorted(str(job.key) for job in processes.react(view, policy))
     if not discarded:
         return StuckOrder(order_id=view.order_id, why="the order is open but has no next step")
-    reason = f"the dead letter of {', '.join(discarded)} was discarded: {recovery_commands(view.order_id)}"
+    reason = f"the dead letter of {', '.join(discarded)} was discarded: {recovery_commands(view)}"
     return StuckOrder(order_id=view.order_id, why=reason, discarded=True)
 
 
-def recovery_commands(order_id: str) -> str:
+def recovery_commands(view: OrderView) -> str:
     """Return the commands that resume or cancel an order whose dead letter was discarded."""
-    restore = f"orderwright dlq restore --all-matching order={order_id} --reason ..."
-    return f"{restore}, or orderwright orders cancel {shell_quote_id(order_id)}"
+    restore = f"orderwright dlq restore --all-matching order={view.order_id} --reason ..."
+    return f"{restore}, or orderwright orders cancel {shell_quote_id(view.order_id)}" if view.can_cancel() else restore

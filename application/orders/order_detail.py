@@ -27,7 +27,6 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import after_erasure
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
@@ -76,12 +75,10 @@ class OrderDetail:
             return []
         backordered = possible_unknown_skus(self.view, self.suppliers)
         unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
-        items = [*order_items(self.view), *unknown]
+        items = order_items(self.view)
         if items and self.is_erased(self.view.placed.person.owner):
-            for index, item in enumerate(items):
-                action, actions = after_erasure(self.view.order_id, item.action, item.actions)
-                items[index] = replace(item, action=action, actions=actions)
-        return items
+            items = order_items(replace(self.view, is_erased=True))
+        return [*items, *unknown]
 
     @property
     def components(self) -> list[OrderLine]:

@@ -93,7 +93,8 @@ def changed_lines(
     is_digital_order = all(line.digital for line in lines.values())
     if is_digital_order and any(not line.digital for line in added):
         raise CommandRefused(
-            "the order has only digital goods, so nothing can be added for shipping", field="add" if add else "swap"
+            "the order has only digital goods, so nothing can be added for shipping; submit a separate order instead",
+            field="add" if add else "swap",
         )
     for number, quantity in removed.items():
         kept = lines[number].quantity - cancelled[number]

@@ -110,6 +110,8 @@ class Clerk:
         if corrections := self._corrections(item, tried):
             return corrections[0]
         conditional = [action for action in item.actions if action.when and self.facts.is_true(action)]
+        if any(action.restock for action in conditional):  # the first condition is the most specific one
+            conditional = [action for action in conditional if action.when is conditional[0].when]
         actions = conditional or [action for action in item.actions if not action.when]
         if item.actions[0].name is not ActionName.DISMISS:  # a dismissal would hide advice that does not work
             actions = [action for action in actions if action.name is not ActionName.DISMISS or action.when]
@@ -150,6 +152,7 @@ def _resolve_parcel(resolution):
         resolution=resolution,
         problem=action.reason or None,
         lines=_lines(action),
+        restock=action.restock,
         earlier_refunds=action.earlier_refunds,
     )
 
@@ -207,6 +210,7 @@ _COMMANDS = {
     ActionName.RECORD_RETURNED: _record("returned"),
     ActionName.RESHIP_PARCEL: _resolve_parcel("replace"),
     ActionName.REFUND_PARCEL: _resolve_parcel("refund"),
+    ActionName.CLOSE_PARCEL: _resolve_parcel("none"),
     ActionName.RETURN_UNBILLED: lambda order, *_: c.CreateReturn(order, unbilled=True),
     ActionName.APPROVE_RETURN: _by_number(c.ApproveReturn),
     ActionName.REJECT_RETURN: _by_number(c.RejectReturn),

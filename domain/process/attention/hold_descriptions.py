@@ -70,7 +70,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
-    cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+    cancel = (Action(ActionName.CANCEL_ORDER, view.order_id),) if view.can_cancel() else ()
+    or_cancel = ", or cancel the order" if cancel else ""
     shipped = unrecorded_parcels(view)
     if shipped and reason is not HoldReason.RECOVERY:
         return _lost_shipment_advice(view, shipped[0], release)
@@ -84,28 +85,32 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
         return action, (release,)
     if reason is HoldReason.AWAITING_PAYMENT:
         change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
-        actions = (change, cancel, release) if view.payment.declined else (release, change, cancel)
-        return "Get a working payment method from the customer, or cancel the order.", actions
+        actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
+        action = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
+        return f"{action}{or_cancel}.", actions
+    if not cancel and reason not in {HoldReason.RECOVERY, HoldReason.PAYMENT_REVIEW}:
+        return "Nothing is left to cancel. Review the order, then release it.", (release,)
     if reason is HoldReason.INCORRECT_ADDRESS:
         correct = Action(ActionName.CHANGE_ADDRESS, view.order_id)
-        return "Correct the address, or cancel the order.", (correct, cancel, override)
+        action = "Cancel the order." if view.is_erased else "Correct the address, or cancel the order."
+        return action, (correct, *cancel, override)
     if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
         action = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
-        return action, (release, cancel)
+        return action, (release, *cancel)
     if reason is HoldReason.RECOVERY:
         return _recovery_advice(view, release)
     if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
         return _label_advice(view, release)
-    if unpaid := funding(view, value).unpaid:
+    unpaid = funding(view, value).unpaid
+    if unpaid and cancel:
         action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
-        return action, (cancel, override)
-    if not view.has_unshipped_goods() and reason is not HoldReason.PAYMENT_REVIEW:
-        return "Nothing is left to ship or cancel. Review the order, then release it.", (release,)
-    action = "Review the order, then release or cancel it."
+        return action, (*cancel, override)
+    action = "Review the order, then release or cancel it." if cancel else "Review the order, then release it."
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)
-        action += f" Releasing it ships the goods and charges {_format(view, due) if due else 'nothing more'}."
-    return action, (release, cancel)
+        effect = "ships the goods and charges" if cancel else "charges"
+        action += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
+    return action, (release, *cancel)
 
 
 def _lack_of_warehouse(view: OrderView) -> str:
@@ -144,7 +149,7 @@ def _report(view: OrderView, number: int, when: Condition | None = None) -> Acti
 def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advice:
     """Return the advice for any other hold of an order whose shipped parcel is not recorded yet."""
     warning = f"Parcel {number} has shipped after the backup, so cancelling the whole order would refund it."
-    if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined:
+    if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined and not view.is_erased:
         action = "Get a working payment method for the other goods, or cancel only those and release this hold."
         return f"{warning} {action}", (Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id),)
     return f"{warning} Cancel only the goods that must not ship, then release this hold.", (release,)
@@ -174,6 +179,8 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
         return action, (Action(ActionName.SHOW_ORDER, view.order_id),)
     if numbers:
         return _report_advice(view, numbers, unshipped, release)
+    if not view.can_cancel():
+        return f"Nothing is left to cancel, so release the order. {effect}", (release,)
     # A report comes before a cancellation, which would refund the goods that have left.
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
@@ -237,7 +244,8 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
     )
     repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
-    return action, (repeat, release) if unrecorded_parcels(view) else (repeat, cancel, release)
+    can_cancel = view.can_cancel() and not unrecorded_parcels(view)
+    return action, (repeat, cancel, release) if can_cancel else (repeat, release)
 
 
 def _refused_labels(view: OrderView) -> Iterator[str]:

@@ -11,7 +11,7 @@ from orderwright.domain.event_summary_formatting import format_time, format_unit
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
-from orderwright.domain.process.core.actions import Action, ActionName, Advice
+from orderwright.domain.process.core.actions import Action, ActionName, Advice, after_erasure
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import attention as custom_steps
@@ -38,7 +38,12 @@ def order_items(view: OrderView) -> list[Item]:
     The `attention` read model stores the results. If you change a rule or its messages, add a database migration
     that resets that read model.
     """
-    return [item for rule in order_rules() for item in items_of(rule, view)]
+    items = [item for rule in order_rules() for item in items_of(rule, view)]
+    if view.is_erased:
+        for index, item in enumerate(items):
+            action, actions = after_erasure(view.order_id, item.action, item.actions)
+            items[index] = replace(item, action=action, actions=actions)
+    return items
 
 
 def items_of(rule: Rule, view: OrderView) -> list[Item]:
@@ -95,9 +100,13 @@ def _unpaid_advice(view: OrderView, numbers: Sequence[int]) -> Advice:
         if lacking := goods_checks.charged_but_lacking(view, number):
             reship = Action(ActionName.RESHIP_PARCEL, view.order_id, parcel=number, units=lacking, reason="lost")
             refund = replace(reship, name=ActionName.REFUND_PARCEL)
-            words = f"Parcel {number} lacked {format_units(lacking)}. Reship that before you collect the amount."
+            step = (
+                "Do not collect the amount for that" if view.is_erased else "Reship that before you collect the amount"
+            )
+            words = f"Parcel {number} lacked {format_units(lacking)}. {step}."
             return compensation_advice.for_check(view, words, (reship, refund))
-    return "Charge again, record a payment made elsewhere, or write it off.", payments.collect_actions(view)
+    start = "Record" if view.is_erased else "Charge again, record"
+    return f"{start} a payment made elsewhere, or write it off.", payments.collect_actions(view)
 
 
 def _check_items(view: OrderView) -> Iterator[Item]:

@@ -1,8 +1,8 @@
 """The actions that a needs-attention item recommends, and the CLI command of each.
 
 An item's actions are alternatives, with the recommended one first. An action with a condition applies only if that
-condition is true, and then takes precedence over the actions without one. The `attention` read model stores actions,
-so they contain no personal data.
+condition is true, and then takes precedence over the actions without one and over later conditions. The `attention`
+read model stores actions, so they contain no personal data.
 """
 
 import shlex
@@ -44,6 +44,7 @@ class ActionName(StrEnum):
     RECORD_RETURNED = auto()
     RESHIP_PARCEL = auto()
     REFUND_PARCEL = auto()
+    CLOSE_PARCEL = auto()
     RETURN_UNBILLED = auto()
     APPROVE_RETURN = auto()
     REJECT_RETURN = auto()
@@ -88,6 +89,9 @@ class Condition(StrEnum):
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
     NOT_CAPTURED = auto()
+    GOODS_ARE_BACK = auto()
+    UNRELATED_REFUND_AND_GOODS_BACK = auto()
+    NOT_CAPTURED_AND_GOODS_BACK = auto()
 
     @property
     def clause(self) -> str:
@@ -125,6 +129,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     delivery: str = ""
     service: str = ""
     needs_tracking: bool = False
+    restock: bool = False
     when: Condition | None = None
     then_dismiss: bool = False
 
@@ -146,6 +151,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
             "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
             "tracking": "--tracking NUMBER" if self.needs_tracking else "",
+            "restock": "--restock" if self.restock else "",
             "warehouse": self.warehouse or "WAREHOUSE",
             "sku": shell_quote_id(self.sku),
             "quantity": self.quantity,
@@ -166,7 +172,7 @@ NEEDS_PERSONAL_DATA = frozenset(
 
 
 def after_erasure(order_id: str, words: str, actions: tuple[Action, ...]) -> Advice:
-    """Omit the actions that need the customer's payment token or address. The events do not show an erasure."""
+    """Omit the actions that need the customer's payment token or address, and say why. `words` must not name them."""
     possible = tuple(action for action in actions if action.name not in NEEDS_PERSONAL_DATA)
     if possible == actions:
         return words, actions
@@ -184,6 +190,9 @@ _CLAUSES = {
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
     Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
+    Condition.GOODS_ARE_BACK: "the goods are back and sellable, and no count or adjustment has added them to the stock",
+    Condition.UNRELATED_REFUND_AND_GOODS_BACK: "the earlier refund was for something else, and you can restock the goods",
+    Condition.NOT_CAPTURED_AND_GOODS_BACK: "the original was paid elsewhere or written off, and you can restock the goods",
 }
 _COMMANDS = {
     ActionName.SHOW_ORDER: "orders show {order}",
@@ -209,8 +218,9 @@ _COMMANDS = {
     ActionName.RECORD_DELIVERED: "orders parcel {order} {parcel} delivered",
     ActionName.RECORD_LOST: "orders parcel {order} {parcel} lost",
     ActionName.RECORD_RETURNED: "orders parcel {order} {parcel} returned",
-    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines} {earlier}",
-    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines} {earlier}",
+    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines} {earlier} {restock}",
+    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines} {earlier} {restock}",
+    ActionName.CLOSE_PARCEL: "parcels close {order} {parcel_option} {lines} {restock}",
     ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
     ActionName.APPROVE_RETURN: "returns approve {order} {number}",
     ActionName.REJECT_RETURN: "returns reject {order} {number}",

@@ -15,6 +15,7 @@ from orderwright.domain.custom_steps import state as step_state
 from orderwright.domain.errors import Poison
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core import events as process_events
@@ -85,7 +86,10 @@ class Process(Struct, frozen=True, kw_only=True):
 
 
 class OrderView(Struct, frozen=True, kw_only=True):
-    """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0."""
+    """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0.
+
+    The events do not show that the customer's data was erased, so only the queries that give advice set `is_erased`.
+    """
 
     order_id: str
     order: Order = orders.DECIDER.initial
@@ -94,6 +98,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
     returns: Returns = Returns()
     fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
     versions: Mapping[str, int] = field(default_factory=dict)
+    is_erased: bool = False
 
     @property
     def placed(self) -> orders.OrderPlaced:
@@ -114,6 +119,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
         """Return whether any unit is neither shipped nor cancelled."""
         parcels = self.fulfillments.values()
         return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
+
+    def can_cancel(self) -> bool:
+        """Return whether a cancellation could still stop any unit."""
+        return bool(open_units(self.order, self.handed_over()))
 
     def has_unpaid_shipment(self) -> bool:
         """Return whether a shipped parcel is neither captured nor settled by an operator."""

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
@@ -48,14 +49,14 @@ def assumed_download_items(view: OrderView) -> Iterator[Item]:
     swapped_in = {line.sku for line in lines if line.digital and line.quantity > cancelled[line.number]}
     for sku in sorted(swapped_in - downloads):
         key = f"download-{sku}"
+        is_undelivered = any(units.sku == sku for units in open_units(view.order, view.handed_over()))
+        can_edit = is_undelivered and not all(line.digital for line in lines)
+        remedy = "remove its line and add the SKU" if can_edit else "send it with a separate order"
         yield Item(
             kind=Kind.UNKNOWN_SKU,
             key=key,
             tag="assumed download",
             problem=f"{decode_id(sku)} replaced a download, so it also counts as a download and nothing ships",
-            action=(
-                "If it must ship, remove its line and add the SKU, or send it with a separate order if the line is "
-                "already delivered. Then dismiss this item."
-            ),
+            action=f"If it must ship, {remedy}. Then dismiss this item.",
             actions=(Action(ActionName.DISMISS, view.order_id, item=key),),
         )

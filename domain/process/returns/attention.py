@@ -37,7 +37,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             credit -= value
             continue
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
-            action = f"Return {blocking[-1]} includes its goods. Cancel that return, then reship or refund the parcel."
+            action = f"Return {blocking[-1]} includes its goods. Cancel that return, then return to this item."
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
             action, actions = compensation_advice.for_parcel(view, number, units)
@@ -57,12 +57,13 @@ def return_items(view: OrderView) -> Iterator[Item]:
     for number, item in view.returns.by_number.items():
         if item.label.error and item.outstanding():
             key = f"return-{number}-label-{item.label.calls}"
+            start = "Send" if view.is_erased else "Fix the cause and order it again, or send"
             yield Item(
                 kind=Kind.RETURN_LABEL,
                 key=key,
                 tag=f"return {number} has no label",
                 problem=f"The carrier rejected the label for return {number} ({item.label.error})",
-                action="Fix the cause and order it again, or send the customer another label and dismiss this item.",
+                action=f"{start} the customer another label and dismiss this item.",
                 actions=(Action(ActionName.BUY_RETURN_LABEL, view.order_id, number=number), dismiss_action(view, key)),
             )
         if item.status is ReturnStatus.REQUESTED:
@@ -95,11 +96,12 @@ def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
     if owed := eligibility.cancelled_replacement_units(view):
         names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
         refund, resend, close = (Action(name, view.order_id) for name in names)
+        or_resend = "" if view.is_erased else " send another replacement,"
         yield Item(
             kind=Kind.RETURN,
             key="replacement-cancelled",
             tag="replacement cancelled",
             problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
-            action="Refund the original payment, send another replacement, or record that nothing is owed.",
+            action=f"Refund the original payment,{or_resend} or record that nothing is owed.",
             actions=(refund, resend, close, replace(close, when=Condition.NOT_CAPTURED)),
         )

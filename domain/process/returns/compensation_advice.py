@@ -12,12 +12,18 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.money_owed import wait_for_payment
 from orderwright.domain.process.payments.refunds import refundable_units
 from orderwright.domain.process.returns import earlier_refunds, eligibility
+from orderwright.domain.process.shipping.goods_checks import charged_but_lacking
 from orderwright.domain.returns import EarlierRefunds
-from orderwright.domain.values import by_line
+from orderwright.domain.values import Units, by_line
 
 _DEDUCT = "Deduct the earlier refund, unless it was for something else."
 _CHECK_SHOP = "First check that the shop has not refunded these goods."
 _NOT_CAPTURED = "The gateway has not captured all of these units, so Orderwright cannot refund them."
+_AND_GOODS_BACK = {
+    None: Condition.GOODS_ARE_BACK,
+    Condition.UNRELATED_REFUND: Condition.UNRELATED_REFUND_AND_GOODS_BACK,
+    Condition.NOT_CAPTURED: Condition.NOT_CAPTURED_AND_GOODS_BACK,
+}
 
 
 def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice:
@@ -25,15 +31,45 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     units = eligibility.units_of(view, quantities)
     refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel, units=units)
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
+    words = "Refund it." if view.is_erased else "Refund or reship it."
     is_paid = not quantities - refundable_units(view)
     may_be_refunded = view.returns.link or _earlier_amount(view) or earlier_refunds.refunded_in_shop(view)
     if is_paid and not may_be_refunded:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
-        refund = replace(refund, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")
-        return wait_for_payment(view) or ("Refund or reship it.", (refund, reship))
-    dismiss = Action(ActionName.DISMISS, view.order_id, item=f"parcel-{parcel}")
-    return _refund_or_replace(view, "Refund or reship it.", quantities, refund, reship, close=dismiss)
+        refund = replace(reship, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")
+        words, actions = wait_for_payment(view) or (words, (refund, reship))
+    else:
+        dismiss = Action(ActionName.DISMISS, view.order_id, item=f"parcel-{parcel}")
+        words, actions = _refund_or_replace(view, words, quantities, refund, reship, close=dismiss)
+    return _with_restocking(view, parcel, units, words, actions)
+
+
+def _with_restocking(
+    view: OrderView, number: int, units: tuple[Units, ...], words: str, actions: tuple[Action, ...]
+) -> Advice:
+    """Add a form of each action that also restocks a returned parcel. It is a claim, so it cannot be repeated."""
+    parcel = view.fulfillments[number]
+    if parcel.undelivered != "returned" or parcel.is_untracked() or charged_but_lacking(view, number):
+        return words, actions
+    offers = []
+    for action in actions:
+        if action.name is ActionName.DISMISS:
+            offers.append(Action(ActionName.CLOSE_PARCEL, view.order_id, parcel=number, units=units, when=action.when))
+        elif action.name is ActionName.REFUND_UNITS:
+            offers.append(replace(action, name=ActionName.REFUND_PARCEL, reason=""))
+        elif action.when or actions[0].name is not ActionName.SHOW_ORDER:  # advice to wait keeps its precedence
+            offers.append(action)
+    if not offers:
+        return words, actions
+    restocking = [replace(action, restock=True, when=_AND_GOODS_BACK[action.when]) for action in offers]
+    words += " If the goods are back and sellable, restock them in the same step, unless the stock already has them."
+    return words, tuple(sorted([*actions, *restocking], key=_precedence))
+
+
+def _precedence(action: Action) -> tuple[bool, bool, bool]:
+    """Keep the recommended action first, and put each condition before the less specific ones."""
+    return action.when is not None, action.when is Condition.GOODS_ARE_BACK, not action.restock
 
 
 def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:  # noqa: PLR0911 - one case per state
@@ -70,7 +106,7 @@ def for_return(view: OrderView, number: int) -> Advice:
         return "Settle it once you expect no more.", (close,)
     refund = replace(close, name=ActionName.REFUND_RETURN)
     exchange = replace(close, name=ActionName.EXCHANGE_RETURN)
-    words = "Refund or exchange the units once you expect no more."
+    words = f"{'Refund' if view.is_erased else 'Refund or exchange'} the units once you expect no more."
     action, actions = _refund_or_replace(view, words, item.to_settle(), refund, exchange, close=close)
     return action, actions if close in actions else (*actions, close)
 
@@ -93,9 +129,10 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
     if not _is_captured(view, quantities):
         if has_earlier_refund or earlier_refunds.refunded_in_shop(view):
             resend = in_full[1]
+        or_replace = "" if view.is_erased else ", or send a replacement"
         if view.has_unpaid_shipment():
-            return f"{_NOT_CAPTURED} First resolve the payment, or send a replacement.", (show, resend)
-        advice = "Pay back separately what the customer paid for them and close this item, or send a replacement."
+            return f"{_NOT_CAPTURED} First resolve the payment{or_replace}.", (show, resend)
+        advice = f"Pay back separately what the customer paid for them and close this item{or_replace}."
         return f"{_NOT_CAPTURED} {advice}", (close, resend)
     if has_earlier_refund:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)

@@ -40,9 +40,12 @@ def surplus_items(view: OrderView) -> Iterator[Item]:
         action = "Take the goods back with a return."
         actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
         if any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments):
-            action += " Do not charge for them before you have reshipped or refunded the units that did not ship."
+            action += " Do not charge for them before you have resolved the units that did not ship."
         elif number in cancelled_surplus(view):
-            action = "Charge for the goods, or take them back with a return."
+            collect = (
+                "Record a payment made elsewhere, write the goods off" if view.is_erased else "Charge for the goods"
+            )
+            action = f"{collect}, or take them back with a return."
             actions = [*(way for way in collect_actions(view) if _can_collect_surplus(view, way)), *actions]
         key = goods_checks.unbilled_key(view, number)
         if not subtract_units(units, goods_checks.added_units(parcel)):

@@ -16,7 +16,7 @@ def change_items(view: OrderView) -> Iterator[Item]:
         key = f"shop-{number}"
         action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
         actions = [dismiss_action(view, key)]
-        if not can_still_ship(view):
+        if not _can_stop(view):
             if not has_shipped(view):
                 return
             action = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
@@ -37,14 +37,14 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         action = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
-        if conflict.hold and can_still_ship(view) and conflict.is_shipped:
+        if conflict.hold and _can_stop(view) and conflict.is_shipped:
             action = (
                 "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
                 f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
-        elif conflict.hold and can_still_ship(view):
+        elif conflict.hold and _can_stop(view):
             action = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
             actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
@@ -57,3 +57,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             action=action,
             actions=tuple(actions),
         )
+
+
+def _can_stop(view: OrderView) -> bool:
+    return can_still_ship(view) and view.can_cancel()

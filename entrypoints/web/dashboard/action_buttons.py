@@ -84,6 +84,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.RECORD_RETURNED: _RECORD_OUTCOME,
     ActionName.RESHIP_PARCEL: _RESHIP_OR_REFUND,
     ActionName.REFUND_PARCEL: _RESHIP_OR_REFUND,
+    ActionName.CLOSE_PARCEL: _RESHIP_OR_REFUND,
     ActionName.RETURN_UNBILLED: ("create_return_form", "Create return", "unbilled"),
     ActionName.APPROVE_RETURN: ("approve_return_form", "Approve", "return"),
     ActionName.REJECT_RETURN: ("reject_return_form", "Reject", "return"),

@@ -20,6 +20,7 @@ from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.process.stock import allocation
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.domain.streams import order_stream
+from tests.kit.clerk import Clerk
 from tests.kit.example_edits import TOKEN, edit, finish, pick_list
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
 from tests.kit.shop.bundles import CUP, SET, SHIPPING, sets, submission
@@ -292,9 +293,19 @@ def test_an_order_without_physical_goods_gets_none_by_a_swap(shop):
     shop.fill(lamp=1)
     shop.intake.accept([submission(EBOOK)])
     shop.do(c.HoldOrder("o1"))
-    with pytest.raises(CommandRefused, match="only digital goods"):
+    with pytest.raises(CommandRefused, match="only digital goods.*; submit a separate order"):
         edit(shop, swap=[c.Swap(line=1, sku="lamp", amount=2500)], payment=TOKEN)
     assert "add 1 x course (digital, not shipped)" in str(edit(shop, swap=[c.Swap(line=1, sku="course")]).effect)
+
+
+@pytest.mark.parametrize(("lines", "can_add"), [((EBOOK,), False), ((EBOOK, CUP), True)])
+def test_an_assumed_download_can_be_added_again_only_if_the_order_can_ship_goods(shop, lines, can_add):
+    shop.fill(cup=1)
+    shop.intake.accept([submission(*lines)])
+    shop.do(c.HoldOrder("o1"))
+    edit(shop, swap=[c.Swap(line=1, sku="book")])
+    item = Clerk(shop).items("o1")["download-book"]
+    assert ("add the SKU" in item.action, "separate order" in item.action) == (can_add, not can_add)
 
 
 # --- an outcome that is worse than the preview ---

@@ -8,7 +8,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.domain import outside
-from orderwright.domain.errors import Poison
+from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.actions import Condition
@@ -155,3 +155,62 @@ def test_a_return_of_unpaid_goods_waits_for_their_payment(stocked):
     stocked.ship()
     receive_return(stocked)
     assert action_names(stocked, "return")[0] == "show_order"
+
+
+class GoodsAreBack(Facts):
+    def __init__(self, *others):
+        self.conditions = {Condition.GOODS_ARE_BACK, *others}
+
+    def is_true(self, action):
+        return action.when in self.conditions
+
+
+@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("earlier", [0, 300])
+def test_the_goods_of_a_returned_parcel_are_restocked_once(stocked, seed, earlier):
+    stocked.submit()
+    stocked.ship(outcome="returned")
+    if earlier:
+        stocked.do(c.RefundOrder("o1", amount=earlier))
+    assert Clerk(stocked, GoodsAreBack(), Random(seed)).work_through("o1") == []
+    is_reshipped = stocked.view("o1-R1").order.placed is not None
+    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (6, 0 if is_reshipped else 4000)
+    with pytest.raises(CommandRefused):
+        stocked.do(c.ResolveParcel("o1", resolution="none", restock=True))
+
+
+def test_a_returned_parcel_is_restocked_and_refunded_in_full_after_an_unrelated_refund(stocked):
+    stocked.submit()
+    stocked.ship(outcome="returned")
+    stocked.do(c.RefundOrder("o1", amount=300))
+    facts = GoodsAreBack(Condition.UNRELATED_REFUND, Condition.UNRELATED_REFUND_AND_GOODS_BACK)
+    assert Clerk(stocked, facts).work_through("o1") == []
+    assert (stocked.stock("cup").on_hand, stocked.amounts("refunds")) == (6, [300, 4000])
+
+
+def test_a_returned_parcel_that_was_written_off_is_restocked_without_a_refund(stocked):
+    ship_and_collect(stocked, "written_off")
+    stocked.do(c.RecordDelivery("o1", parcel=1, outcome="returned"))
+    clerk = Clerk(stocked, GoodsAreBack())
+    assert clerk.work_through("o1") == []
+    [(action, _)] = clerk.done
+    assert action.command == "orderwright parcels close o1 --parcel 1 --line 1:3 --line 2:1 --restock"
+    assert (stocked.stock("cup").on_hand, stocked.amounts("refunds")) == (6, [])
+
+
+@pytest.mark.parametrize(("outcome", "facts"), [("returned", Facts()), ("lost", GoodsAreBack())])
+def test_goods_that_are_not_back_are_not_restocked(stocked, outcome, facts):
+    stocked.submit()
+    stocked.ship(outcome=outcome)
+    assert Clerk(stocked, facts).work_through("o1") == []
+    assert stocked.stock("cup").on_hand == 3
+
+
+def test_restocking_a_returned_parcel_does_not_refund_a_refunded_unit_again(stocked):
+    stocked.submit()
+    stocked.ship(outcome="returned")
+    stocked.do(c.RefundOrder("o1", lines={1: 1}))
+    assert Clerk(stocked, GoodsAreBack()).work_through("o1") == []
+    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (5, 4000)
+    stocked.do(c.ResolveParcel("o1", resolution="none", restock=True))
+    assert stocked.stock("cup").on_hand == 6

@@ -160,6 +160,7 @@ def test_no_item_recommends_a_charge_after_an_erasure(operator):
     [shown] = json.loads(operator.run("orders show o1 --json").stdout)["attention"]
     for item in (listed, shown):
         assert item["command"] == "orderwright orders collect o1 --how elsewhere"
+        assert item["action"].startswith("Record a payment made elsewhere")
         assert "charge_again" not in [action["name"] for action in item["actions"]]
     operator.run(listed["command"])
     assert operator.items() == []
