@@ -107,7 +107,11 @@ def test_reports_list_returned_units_and_link_replacements(shop, admin):
 def test_the_button_for_lacking_units_suggests_only_those(admin):
     units = (Units(line=1, sku="cup", quantity=1),)
     [button] = buttons(
-        [Action(ActionName.RESHIP_PARCEL, "o1", parcel=1, units=units, when=Condition.PARCEL_LACKED_UNITS)]
+        [
+            Action(
+                ActionName.RESHIP_PARCEL, "o1", parcel=1, units=units, reason="lost", when=Condition.PARCEL_LACKED_UNITS
+            )
+        ]
     )
     review = admin.review(
         f"/resolve-parcel/1/o1?{urlencode(button.arguments)}",
