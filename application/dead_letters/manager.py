@@ -309,7 +309,9 @@ class DeadLetterManager:
         book = self._load_stock(steps.stock_to_conclude(view, record.run))
         step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
         versions = {stream: version for stream, (_, version) in book.entries().items()}
-        result = steps.resolve_manually(view, record.run, happened, reference, step_context, taken=taken)
+        result = steps.resolve_manually(
+            view, record.run, happened, reference, step_context, taken=taken, encrypt_note=self.encrypt_note
+        )
         return record.run, [(stream, event) for stream, events in result.changes for event in events], versions
 
     def _encrypt_reason(self, operator: Operator, record: DeadLetterRecord, context: DecisionContext) -> Operator:

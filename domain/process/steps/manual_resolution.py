@@ -9,6 +9,7 @@ cancel the order or retry the call. The retry uses a new idempotency key.
 
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import Note, NoteEncryptor, plaintext_note
 from orderwright.domain.process.core.context import Context, StepResult, on_payment
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL, captured
@@ -17,7 +18,7 @@ from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 
-def resolve_manually(
+def resolve_manually(  # noqa: PLR0913 - the operator's report and its context
     view: OrderView,
     key: JobKey,
     happened: bool,  # noqa: FBT001 - the operator's yes/no decision
@@ -25,11 +26,12 @@ def resolve_manually(
     context: Context,
     *,
     taken: bool = False,
+    encrypt_note: NoteEncryptor = plaintext_note,
 ) -> StepResult:
     """Record whether a call succeeded. Raises `CommandRefused` if the job cannot be resolved this way.
 
     `reference` is the service's ID for the operation. `taken` means that an authorization was also captured
-    immediately.
+    immediately. For a rejected refund, `reference` is free text about how it was paid, so it is stored as a note.
     """
     if taken and not is_authorization(view, key):
         raise CommandRefused(
@@ -37,7 +39,7 @@ def resolve_manually(
             field="taken",
         )
     if is_rejected_refund(view, key):
-        return _settle_refund(view, key, happened, reference, context)
+        return _settle_refund(view, key, happened, encrypt_note(view.placed.person.owner, reference), context)
     step = DEFINITIONS[key.step]
     if step.manual is None or step.conclude is None or not can_resolve(view, key):
         raise CommandRefused(
@@ -69,7 +71,7 @@ def is_rejected_refund(view: OrderView, key: JobKey) -> bool:
     return any(share.ordinal == key.ordinal and share.is_unsent() for _, _, share in view.payment.shares())
 
 
-def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
+def _settle_refund(view: OrderView, key: JobKey, happened: bool, note: Note, context: Context) -> StepResult:  # noqa: FBT001 - see above
     """Record that the refund was paid outside the gateway, for example by bank transfer."""
     if not happened:
         raise CommandRefused(
@@ -78,7 +80,7 @@ def _settle_refund(view: OrderView, key: JobKey, happened: bool, reference: str,
         )
     number, parcel, _ = view.payment.share_of(key.ordinal)
     settle = payments.SettleRefund(
-        number=number, fulfillment_id=parcel, how="elsewhere", by=MANUAL, note=reference, at=context.now
+        number=number, fulfillment_id=parcel, how="elsewhere", by=MANUAL, note=note, at=context.now
     )
     return StepResult(changes=on_payment(view, settle))
 

@@ -1,17 +1,24 @@
 """Operator actions on failed jobs: retry, discard, restore, resolve and dry run."""
 
+from dataclasses import replace
+
 import pytest
+from msgspec import structs
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
 from orderwright.application.orders.commands import CancelOrder
+from orderwright.application.payments.commands import RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
+from orderwright.domain.payment import RefundSettled
+from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried
 from tests.integration.application.dead_letters.manager import ADA, dead_order, find_one
-from tests.kit.shop.pipeline import PostgresPipeline, drive
+from tests.kit.orders import an_order
+from tests.kit.shop.pipeline import PostgresPipeline, drive, order_placed_request
 
 
 def events(shop: PostgresPipeline, kind: type) -> list[tuple[str, str, str]]:
@@ -183,3 +190,27 @@ def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresPipeli
     outcomes = {item.letter: item for item in manager.retry(list(ids.values()), ADA)}
     assert (outcomes[ids["o1"]].done, outcomes[ids["o2"]].message) == (True, why)
     assert manager.get(ids["o2"]).state is DeadLetterState.OPEN
+
+
+def test_the_reference_of_a_refund_that_was_paid_another_way_is_encrypted(
+    shop: PostgresPipeline, manager: DeadLetterManager
+) -> None:
+    keys = shop.world.key_store
+    manager = replace(manager, encrypt_note=keys.encrypt_note)
+    [key] = keys.get_or_create_keys([CustomerIdentity(customer_id="c1")])
+    placed = an_order(order_id="o1")
+    placed = structs.replace(placed, person=key.encrypt_person(keys.decrypt_person(placed.person)))
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
+    shop.wake(shop.worker(), "o1")
+    drive(shop, lambda: shop.closed("o1"))
+    shop.world.services.payments.refund = lambda _request: outside.Refused(code="card_closed")
+    shop.handler.execute(RefundOrder("o1", amount=100), actor="ada")
+    drive(shop, lambda: bool(shop.store.dead_letters()))
+
+    assert manager.resolve(find_one(manager).id, True, "paid to Ada Lovelace", ADA).done
+
+    [note] = [row.event.note for row in shop.store.read_orders(["o1"]) if isinstance(row.event, RefundSettled)]
+    assert isinstance(note, Sealed)
+    assert (note.owner, keys.decrypt_note(note)) == (key.owner, "paid to Ada Lovelace")
