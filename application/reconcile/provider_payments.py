@@ -111,7 +111,10 @@ class ProviderReconciler:
                 yield found
 
     def _difference(self, actual: ProviderPayment, order_id: str, payment: Payment) -> Difference | None:
-        return compare(actual, order_id, payment, now=self.store.now(), grace_period=self.grace_period)
+        references = set(payment.references()) - {actual.reference} if actual.disputed else ()
+        disputed = sum(other.disputed for other in map(self.provider.get, references) if other)
+        now = self.store.now()
+        return compare(actual, order_id, payment, now=now, grace_period=self.grace_period, others_disputed=disputed)
 
     def _load(self, order_ids: Iterable[str]) -> defaultdict[str, Payment]:
         payments: defaultdict[str, Payment] = defaultdict(Payment)

@@ -30,9 +30,18 @@ class ProviderPayment:
 
 
 def compare(
-    actual: ProviderPayment, order_id: str, payment: Payment, *, now: datetime, grace_period: timedelta
+    actual: ProviderPayment,
+    order_id: str,
+    payment: Payment,
+    *,
+    now: datetime,
+    grace_period: timedelta,
+    others_disputed: int = 0,
 ) -> Difference | None:
-    """Return the difference, if any. A payment or operation younger than `grace_period` may still be recorded."""
+    """Return the difference, if any. A payment or operation younger than `grace_period` may still be recorded.
+
+    A recorded dispute does not name its payment, so `others_disputed` counts the order's other disputed payments.
+    """
     reference = actual.reference
     has_money = actual.capturable or actual.captured > actual.refunded
     if actual.currency not in EXPONENTS:
@@ -51,7 +60,7 @@ def compare(
         captured = payment.captured_on(reference)
         refunded = payment.refunded_on(reference)
         amounts_match = captured == actual.captured and refunded == actual.refunded
-        kind = _status_mismatch(actual, payment) if amounts_match else "another amount"
+        kind = _status_mismatch(actual, payment, others_disputed) if amounts_match else "another amount"
         here = _describe(actual.currency, captured, refunded)
     else:
         kind = "unknown here" if has_money and now - actual.at >= grace_period else ""
@@ -71,9 +80,9 @@ def compare(
     return Difference(kind=kind, order_id=decode_id(order_id), subject=reference, here=here, there=there)
 
 
-def _status_mismatch(actual: ProviderPayment, payment: Payment) -> str:
+def _status_mismatch(actual: ProviderPayment, payment: Payment, others_disputed: int) -> str:
     """Return the kind of difference in the disputes or the authorization, or an empty string if there is none."""
-    if actual.disputed and not payment.disputes:
+    if actual.disputed and len(payment.disputes) <= others_disputed:
         return "disputed there"
     in_use = actual.reference == payment.reference and payment.remainder() > 0 and not payment.void_failed
     if actual.capturable and not in_use:

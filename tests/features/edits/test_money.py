@@ -174,6 +174,18 @@ def test_a_dispute_of_the_second_payment_holds_the_goods(open_shop):
     assert (shop.holds(), balance(shop.view("o1")).disputed) == (["HIGH_RISK_OF_FRAUD"], 700)
 
 
+def test_a_recorded_dispute_does_not_hide_the_dispute_of_the_other_payment_from_reconciliation(open_shop):
+    shop = open_shop("prepaid")
+    add_lid(shop, second := shop.token("prepaid", 700))
+    shop.stripe.dispute(shop.own)
+    shop.do(SyncPayment("o1"))
+    assert differences(shop) == []
+    shop.stripe.dispute(second)
+    assert ("disputed there", second) in [(item.kind, item.subject) for item in differences(shop)]
+    shop.do(SyncPayment("o1"))
+    assert differences(shop) == []
+
+
 @pytest.mark.parametrize(("kind", "status"), [("prepaid", "captured"), ("checkout", "authorized")])
 def test_during_a_fraud_hold_a_checkout_payment_is_recorded_but_not_captured(open_shop, kind, status):
     shop = open_shop()
