@@ -156,12 +156,6 @@ class BatchProcessor:
         self.orders.clear()
         self.stock.clear()
 
-    def reload_many(self, order_ids: Sequence[str]) -> dict[str, LoadedOrder]:
-        """Reload these orders from the event store."""
-        self.evict(order_ids)
-        self._load(order_ids)
-        return {order_id: self.orders[order_id] for order_id in order_ids}
-
     def _load(self, order_ids: Sequence[str]) -> None:
         if not order_ids:
             return

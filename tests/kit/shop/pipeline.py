@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.engine.batch_processor import BatchProcessor
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
 from orderwright.application.stock.commands import ReceiveStock
@@ -158,7 +158,7 @@ class InProcessPipeline(Generic[S, W]):
         )
 
     def view(self, order_id: str) -> OrderView:
-        return BatchProcessor(self.store, self.policy, ()).reload_many([order_id])[order_id].view
+        return read_views(self.store, [order_id])[0]
 
     def stock(self, sku: str = "cup", warehouse: str = "north") -> stocks.Stock:
         events = self.store.read({processes.stock_stream(warehouse, sku): 0})

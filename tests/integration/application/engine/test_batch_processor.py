@@ -10,7 +10,6 @@ from orderwright.application.engine.batch_processor import BatchProcessor
 from orderwright.application.orders.commands import HoldOrder, ReleaseOrder
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import outside
-from orderwright.domain.order import HoldReason
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.kit.orders import CUPS, POT
@@ -172,14 +171,6 @@ def test_call_without_events_needs_no_append(shop: PostgresPipeline) -> None:
     while keep_running():
         step_once(worker)
     assert shop.store.faults.calls["append"] == before
-
-
-def test_reloading_an_order_bypasses_the_cache(shop: PostgresPipeline) -> None:
-    shop.place("o1")
-    batch = BatchProcessor(shop.store, shop.policy, ())
-    assert batch.reload_many(["o1"])["o1"].view.order.holds == {}
-    shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
-    assert HoldReason.OTHER in batch.reload_many(["o1"])["o1"].view.order.holds
 
 
 def test_all_jobs_of_a_corrupt_order_are_released_when_one_is_fenced(
