@@ -286,6 +286,7 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
 
 
 def _left_by(totals: Iterable[_Total], free: Mapping[str, int]) -> dict[str, int]:
+    """Return the units, by warehouse, that are left once the `totals` have reserved theirs."""
     left = dict(free)
     for home, only_at, quantity in totals:
         _reserve(left, home, only_at, quantity)

@@ -60,8 +60,8 @@ class BundleLine(Struct, frozen=True, kw_only=True, gc=False):
 def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tuple[OrderLine, ...]]:
     """Split a priced line into one line per component, numbered from `first`.
 
-    The amount, tax, discount, share and weight each add up to the line's. The components of any number of bundles also
-    cost exactly what that many units of the line would cost.
+    The amount, tax, discount, weight and `share` (of the order-level tax and discount) each add up to the line's. The
+    components of any number of bundles also cost exactly what that many units of the line would cost.
     """
     count = line.quantity
     weights = [part.price_weight * part.quantity for part in recipe]

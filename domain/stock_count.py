@@ -101,6 +101,7 @@ def _without_transfer_corrections(recent: Iterable[tuple[StockEvent, datetime]])
 
 
 def _is_correction(first: StockEvent, second: StockEvent) -> bool:
+    """Return whether two simultaneous events of a transfer add and remove the same number of units."""
     if not (isinstance(first, _Correction) and isinstance(second, _Correction)):
         return False
     has_transfer = StockTransferred in {type(first), type(second)}

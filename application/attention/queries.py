@@ -55,7 +55,7 @@ class AttentionItem:
 
 
 class AttentionPage(NamedTuple):
-    """`next` is the cursor of the next page, or None on the last."""
+    """One page of the needs-attention list. `next` is the cursor of the next page, or None on the last."""
 
     items: Sequence[AttentionItem]
     next: str | None
@@ -165,44 +165,44 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
     """Build the item. A row of an order's own rules has its texts; the other kinds get them here."""
     kind = Kind(row.kind)
     problem = row.problem
-    action = row.action
+    advice = row.action
     actions = row.actions
     command = row.command
     dead_letter = row.dead_letter_id or 0
     if kind is Kind.DEAD_LETTER:
         job = describe_step(row.step, row.subject) if row.step else f"process a message from {row.subject}"
         problem = f"Could not {job}"
-        action = "Fix the cause and retry it, or discard it."
+        advice = "Fix the cause and retry it, or discard it."
         actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
     elif kind is Kind.DISCARDED:
         problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"
     elif kind is Kind.UNKNOWN_SKU and row.subject:
         item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
         problem = item.problem
-        action = item.action
+        advice = item.action
         actions = item.actions
     elif kind is Kind.STOCK_CHECK and not row.order_id:
         warehouse, sku = warehouse_and_sku(row.subject)
         delivery = row.problem
         problem = f"The stock of {decode_id(sku)} at {warehouse} may be too high after transfer {delivery}"
-        action = "Count the SKU there, because some units of the transfer may have been booked twice."
+        advice = "Count the SKU there, because some units of the transfer may have been booked twice."
         actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
     elif kind is Kind.SHOP_SYNC:
-        action = (
+        advice = (
             "Fix the cause; the connector then tries again. If you ship the order by hand, first complete it in the "
             "shop, so that it does not ship twice, and deduct its stock."
         )
         actions = (Action(ActionName.SYNC_SHOP, service=row.subject),)
     elif kind is Kind.STALLED and stall:
         problem = f"Stock is not allocated: {stall.why}"
-        action = "Get stock allocation running again."
+        advice = "Get stock allocation running again."
         actions = (Action(ActionName.RUN_DOCTOR),)
         command = stall.fix  # it can be an SQL statement or an instruction
     return AttentionItem(
         kind=kind,
         key=row.key,
         problem=problem,
-        action=action,
+        action=advice,
         actions=actions,
         command=command or actions[0].command,
         since=row.since,

@@ -162,7 +162,7 @@ class CommandHandler:
         expect: Effect | None,
         own: set[str],
     ) -> CommandResult:
-        """Decide and append. A command that needs stock or linked orders does so in a transaction that locks them."""
+        """Decide and append, in a transaction that locks any linked orders and the stock streams in `own`."""
         target: TransactionalStore | StockTransaction = self.store
         read = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
         streams = sorted(own.union(read))
@@ -223,6 +223,7 @@ class _MoreStockNeeded(Exception):
 def _repeated_result(
     command: OrderCommand, key: str, earlier: Transition, view: OrderView, context: CommandContext
 ) -> CommandResult:
+    """Return the result for a key that was used before. Raises `KeyConflict` if that was for another request."""
     if not command.matches(earlier, context):
         raise KeyConflict(
             f"{key!r} was already used for a different {command.operation} request "

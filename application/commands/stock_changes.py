@@ -55,7 +55,7 @@ class StockAddition:
     delay: timedelta
 
     def book(self, cache: StockCache, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
-        """Append one request per plan, each with its own command ID. Any error, even from `check`, rolls all back."""
+        """Lock the stock and append one request per plan, or none after any error. No plan takes units from orders."""
         changed = {stream for plan, _ in self.plans for stream, _ in plan.changes}
         streams = at_all_warehouses(changed, self.warehouses)
         cache.read([stream for stream in streams if stream not in cache])
@@ -74,6 +74,7 @@ class StockAddition:
         return booking
 
     def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
+        """Apply the plans to `book`. Return their requests, and the backordered orders that can now get more units."""
         mark = book.savepoint()
         requests = []
         incoming: list[IncomingChange] = []
@@ -162,7 +163,7 @@ class StockLoss:
         self._warehouses = warehouses
         self._store = store
         self._policy = policy
-        self._change = plan
+        self._stock_plan = plan
         self._stream, adjust = plan.changes[0]
         self._adjust = cast("stocks.Adjust", adjust)
         self._views: dict[str, OrderView] = {}
@@ -179,12 +180,12 @@ class StockLoss:
             cache.read(streams)
         with self._store.transaction() as transaction:
             book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
-            _require_current(transaction, book, [self._change])
+            _require_current(transaction, book, [self._stock_plan])
             plan = self._plan(book[self._stream])
             has_locks = set(_order_ids(plan.parcels())) <= set(locked) and set(self._streams(plan)) <= set(streams)
             if not has_locks:  # the plan has changed since the read without locks
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
-            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost), [self._change.notice])
+            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost), [self._stock_plan.notice])
             check(booking)
             if not dry_run:
                 append(transaction, booking.requests)
@@ -206,7 +207,7 @@ class StockLoss:
                 f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
                 field="quantity",
             )
-        uncounted = {name: state for name, state in progress.items() if name not in self._change.counted_parcels}
+        uncounted = {name: state for name, state in progress.items() if name not in self._stock_plan.counted_parcels}
         return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, uncounted, lost))
 
     def _streams(self, plan: _LossPlan) -> list[str]:
@@ -225,12 +226,13 @@ class StockLoss:
         return {name: losses.progress_of(self._views[order_id], number) for name, (order_id, number) in owners.items()}
 
     def _requests(self, book: StockBook, plan: _LossPlan, meta: Meta) -> list[AppendRequest]:
+        """Return a request for each affected order, and then that of the write-off, which needs their units."""
         by_order: dict[str, list[str]] = {}
         for name in plan.parcels():
             by_order.setdefault(split_fulfillment_id(name)[0], []).append(name)
         requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
-        events = _apply(self._change, book)
+        events = _apply(self._stock_plan, book)
         waiting = book.newly_fillable_orders(0) if len(self._streams(plan)) > 1 else ()  # for the released components
         stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]
@@ -238,6 +240,7 @@ class StockLoss:
     def _order_request(
         self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
     ) -> AppendRequest:
+        """Build the request that takes the lost units from one order's parcels, and asks to check a missed parcel."""
         streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
         streams = [stream for stream in {*streams, *backordered_stock(view)} if stream in book]
         versions = {stream: book.version(stream) for stream in streams}
@@ -249,7 +252,7 @@ class StockLoss:
             if name in plan.lost:
                 changes += losses.short_pick(after(view, changes), number, sku, plan.lost[name], self._adjust, context)
             if name == plan.missed:
-                changes += losses.question_count(after(view, changes), number, sku, self._adjust, context)
+                changes += losses.request_count_check(after(view, changes), number, sku, self._adjust, context)
         changes += update_reservations(view, after(view, changes), context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)
         return request_for(Transition.of(view, changes), self._policy, meta, versions)

@@ -100,6 +100,8 @@ class StockHandler:
         return [part for part, earlier in booked if earlier is None]
 
     def _book(self, parts: Sequence[StockCommand], delay: timedelta, expect: Effect | None) -> Booking:
+        """Plan and store the commands. A write-off that affects parcels also changes orders, so it must come alone."""
+
         def check(booking: Booking) -> None:
             require_effect(_result(booking).effect, expect)
 

@@ -279,6 +279,7 @@ class LeaseManager:
                     self._lose(lease)
 
     def _lose_all(self) -> None:
+        """Give up every lease and the registration, because the liveness lock is gone."""
         owner = self._owner
         self._owner = None
         for lease in list(self._held.values()):

@@ -78,6 +78,7 @@ class CancelOrder(OrderCommand):
             raise
 
     def status(self, change: Transition) -> Status:
+        """Return `too_late` if goods have shipped and nothing is cancelled, unless the request is a repetition."""
         if change.events:
             return Status.TOO_LATE if change.find(orders.CancellationRefused) else Status.APPLIED
         order = change.before.order

@@ -81,8 +81,8 @@ class EditOrder(OrderCommand):
         if self.payment is not None and self.paid_by is not None:
             raise CommandRefused("give either a payment token or who collected the money, not both", field="paid_by")
         return {
-            "swap": tuple(_checked(line, Swap, "swap") for line in self.swap),
-            "add": tuple(_checked(line, NewLine, "add") for line in self.add),
+            "swap": tuple(_validated_line(line, Swap, "swap") for line in self.swap),
+            "add": tuple(_validated_line(line, NewLine, "add") for line in self.add),
             "remove": checked_lines(self.remove or None),
             "payment": None if self.payment is None else parse_token(self.payment),
             "paid_by": None if self.paid_by is None else parse_label(self.paid_by, "paid_by"),
@@ -188,6 +188,7 @@ class EditOrder(OrderCommand):
         return {sku: recipes.get(line.number, ()) for line, sku in swapped if sku == line.sku}
 
     def _request(self, view: OrderView, context: CommandContext, stocked: Container[str] = ()) -> EditRequested:
+        """Build the event, with bundles expanded but no amount due. A `stocked` SKU never counts as a download."""
         swaps = [structs.replace(line, sku=encode_id(line.sku)) for line in self.swap]
         add = [structs.replace(line, sku=encode_id(line.sku)) for line in self.add]
         remove = dict(self.remove or ())
@@ -238,7 +239,7 @@ class EditOrder(OrderCommand):
             raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
 
 
-def _checked(line: L, kind: type[L], name: str) -> L:
+def _validated_line(line: L, kind: type[L], name: str) -> L:
     if not isinstance(line, kind):
         raise CommandRefused(f"must contain {kind.__name__} objects", field=name)
     limits = {"line": MAX_LINES, "quantity": MAX_QUANTITY, "amount": MAX_AMOUNT, "weight_g": MAX_WEIGHT}

@@ -157,6 +157,7 @@ def _out_of_stock(units: int) -> str:
 def _stuck(
     order: OrderState, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
 ) -> BlockingReason | None:
+    """Return the status of an order that cannot continue without an operator, or None."""
     if dead := next((job for job in jobs if job.state == "dead"), None):
         start = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review"
         return BlockingReason(
@@ -213,6 +214,7 @@ def _blocked_by_breaker(
 
 
 def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
+    """Describe the job that has been due the longest, or return None if none is due."""
     due = [job for job in jobs if job.due_at <= now]
     if not due:
         return None
@@ -230,6 +232,7 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
 def _waiting(
     order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None
 ) -> BlockingReason:
+    """Describe an order without a due job: it waits for a pick, stock, a delivery or a timer, or else has ended."""
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]

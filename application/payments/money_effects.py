@@ -11,7 +11,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.payments.balance import balance, refunds_due
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund, to_release
-from orderwright.domain.process.payments.timing import defers_capture
+from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
 from orderwright.domain.values import Money, Units
 
 
@@ -27,9 +27,9 @@ def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
     paid = funding(view, shipped)
     prepaid = _money(view, paid.prepaid)
     unpaid = _money(view, paid.unpaid)
-    if defers_capture(change.after):
+    if capture_awaits_last_parcel(change.after):
         return Effect(deferred=_money(view, paid.charged), prepaid=prepaid, unpaid=unpaid)
-    captured = to_charge(view, shipped) if defers_capture(view) else paid.charged
+    captured = to_charge(view, shipped) if capture_awaits_last_parcel(view) else paid.charged
     return Effect(captured=_money(view, captured), prepaid=prepaid, unpaid=unpaid)
 
 
@@ -54,7 +54,7 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
         refund_condition=condition if refund else "",
         released=_money(view, released),
         reduced=_money(view, to_charge(view, before.amount) - to_charge(view, value) - released),
-        captured=_money(view, to_charge(view, value)) if is_final and defers_capture(view) else None,
+        captured=_money(view, to_charge(view, value)) if is_final and capture_awaits_last_parcel(view) else None,
     )
 
 

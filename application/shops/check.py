@@ -11,6 +11,7 @@ MAX_LISTED = 10
 
 
 def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> Iterator[Finding]:
+    """Yield the findings about the connection, then one for each kind of product whose orders or stock would fail."""
     findings = list(api.check())
     yield from findings
     try:

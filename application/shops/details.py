@@ -1,4 +1,8 @@
-"""Follow the address in the shop, and notice changes of the shipping service, the personalization and the total."""
+"""Apply an address that changed in the connected shop, and report changes of the service, personalization or total.
+
+A read stores no personal data. It stores a keyed hash of each value that differs from the order as imported, and an
+empty string for a value that does not. A value has changed if its hash differs from that of the last read.
+"""
 
 import re
 
@@ -28,13 +32,13 @@ def original_person(draft: Draft) -> Person | None:
 
 
 def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
-    """Return the value of `ShopOrderRead.address` for the shop's current address."""
+    """Return the hash of the shop's current address, or "" if that is still the imported address."""
     try:
         address = _address(order)
     except CommandRefused:
         return _hash(draft, "invalid")
-    is_from_file = bool(draft.before.line_ids)
-    if address == original.ship_to or (is_from_file and _loosely(address) == _loosely(original.ship_to)):
+    is_from_file = bool(draft.last_read.line_ids)  # only an order from a file needs its line IDs matched
+    if address == original.ship_to or (is_from_file and _comparable(address) == _comparable(original.ship_to)):
         return ""
     return _hash(draft, structs.astuple(address))
 
@@ -43,10 +47,10 @@ def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None
     """Apply an address that has changed since the last read, or report why it cannot be applied."""
     if draft.view.placed.service is Service.PICK_UP:
         return
-    draft.remember(address=address_hash(draft, order, original))
-    if draft.read.address == draft.before.address:
+    draft.update_read(address=address_hash(draft, order, original))
+    if draft.new_read.address == draft.last_read.address:
         return
-    problem = "parcels had already shipped" if draft.shipped() and not draft.before.is_finished else ""
+    problem = "parcels had already shipped" if draft.shipped() and not draft.last_read.is_finished else ""
     if can_still_ship(draft.view):
         try:
             refusal = draft.run(ChangeAddress, address=_address(order))
@@ -65,7 +69,7 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
     except CommandRefused:
         return
     placed = draft.view.order.original or draft.view.placed
-    before = draft.before
+    before = draft.last_read
     texts = {line.line_id: dict(original.line_texts).get(line.number, "") for line in placed.ordered_lines()}
     changed = []
     for line in submission.lines:
@@ -76,11 +80,11 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
     if submission.service != placed.service:
         changes.append(f"the shipping service ({submission.service})")
     details = _hash(draft, [changes, [line.text for line in changed]]) if changes else ""
-    draft.remember(details=details, total=submission.total)
+    draft.update_read(details=details, total=submission.total)
     if details != before.details and can_still_ship(draft.view):
         draft.conflict(f"{' and '.join(changes[:5]) or 'the service or personalization'} changed in the shop")
-    has_new_total = before.total not in {0, submission.total}
-    is_explained = draft.read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
+    has_new_total = before.total not in {0, submission.total}  # 0: imported in another currency, so unknown
+    is_explained = draft.new_read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
     if has_new_total and not is_explained and can_still_ship(draft.view):
         old = format_money(Money(amount=before.total, currency=order.currency))
         new = format_money(Money(amount=submission.total, currency=order.currency))
@@ -91,7 +95,7 @@ def _address(order: OrderSnapshot) -> Address:
     return parse_ship_to(orjson.dumps({"ship_to": shipping_address(order.exported.details().ship_to) or None}))
 
 
-def _loosely(address: Address) -> str:
+def _comparable(address: Address) -> str:
     """Omit what a CSV export writes differently from the API."""
     parts = structs.astuple(structs.replace(address, region=None))
     text = "|".join(part or "" for part in parts)
@@ -99,7 +103,7 @@ def _loosely(address: Address) -> str:
 
 
 def _hash(draft: Draft, value: object) -> str:
-    """Hash with the customer's key, so that the result says nothing after an erasure."""
+    """Hash with the customer's key, so that the result says nothing after an erasure. Without a key, use a constant."""
     keys = draft.context.key_store
     owner = draft.view.placed.person.owner
     key = keys.key(owner) if keys and owner else None

@@ -1,4 +1,4 @@
-"""Collect the events with which one order follows its state in the shop."""
+"""Collect the events that bring an order in line with one read of it from the connected online shop."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -21,13 +21,13 @@ from orderwright.domain.values import OrderLine, Units, by_line
 
 
 class Draft:
-    """The order with the changes so far. `before` is the last read, and `read` what this read will record."""
+    """The order with the changes so far. `last_read` is the stored read, and `new_read` will replace it."""
 
-    def __init__(self, view: OrderView, before: ShopOrderRead, context: CommandContext) -> None:
+    def __init__(self, view: OrderView, last_read: ShopOrderRead, context: CommandContext) -> None:
         self.initial = view
         self.view = view
-        self.before = before
-        self.read = before
+        self.last_read = last_read
+        self.new_read = last_read
         self.context = context
         self.order_id = decode_id(view.order_id)
         self.changes: Changes = ()
@@ -40,8 +40,8 @@ class Draft:
         """Add an event to the process stream."""
         self.add(((process_stream(self.view.order_id), (event,)),))  # type: ignore[arg-type]
 
-    def remember(self, **fields: Any) -> None:  # noqa: ANN401 - the fields of the event
-        self.read = structs.replace(self.read, **fields)
+    def update_read(self, **fields: Any) -> None:  # noqa: ANN401 - the fields of the event
+        self.new_read = structs.replace(self.new_read, **fields)
 
     def run(self, kind: type[OrderCommand], **arguments: Any) -> CommandRefused | None:  # noqa: ANN401 - its fields
         """Add the events of a command, or return its refusal."""
@@ -71,10 +71,10 @@ class Draft:
         """Return the shop's ID of a line, or "". One that an operator added belongs to the only line with its SKU."""
         if line.line_id:
             return line.line_id
-        matched_ids = dict(enumerate(self.read.line_ids, 1))
+        matched_ids = dict(enumerate(self.new_read.line_ids, 1))
         if line_id := matched_ids.get(line.replaces or line.number):
             return line_id
-        same_sku = [other.id for other in self.read.lines if other.sku == decode_id(line.sku)]
+        same_sku = [other.id for other in self.new_read.lines if other.sku == decode_id(line.sku)]
         is_added = line.edit and not line.bundle
         return same_sku[0] if is_added and len(same_sku) == 1 else ""
 

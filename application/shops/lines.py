@@ -28,7 +28,7 @@ from orderwright.domain.values import add_units, subtract_units
 
 @dataclass(slots=True)
 class _Difference:
-    """`remove` is by line number, and `add` by the ID of the shop's line. `doubts` make the whole change unsafe."""
+    """What to `remove` by line number and to `add` by the shop's line ID. Any of the `doubts` prevents all of it."""
 
     remove: Counter[int] = field(default_factory=Counter)
     add: Counter[str] = field(default_factory=Counter)
@@ -39,13 +39,13 @@ class _Difference:
 def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
     """Apply the shop's lines. Return False if they must wait for a pending edit or cancellation."""
     lines = _with_virtual_lines(draft, order)
-    if lines == draft.before.lines:
+    if lines == draft.last_read.lines:
         return True
     difference = _compare(draft, lines)
     state = draft.view.order
     if state.editing or (state.cancelling and difference.add):
         return False
-    draft.remember(lines=lines)
+    draft.update_read(lines=lines)
     difference.doubts += _doubts(draft, order, lines)
     if not difference.doubts and (difference.add or difference.remove):
         try:
@@ -65,41 +65,41 @@ def cancel(draft: Draft, lines: Mapping[int, int] | None = None) -> CommandRefus
     order = draft.view.order
     if lines and order.cancelling:
         pending = order.cancelling_units or open_units(order, draft.view.handed_over())
-        draft.remember(cancelled=add_units(order.cancelled, pending))
+        draft.update_read(cancelled=add_units(order.cancelled, pending))
     return refusal
 
 
 def check_cancellations(draft: Draft) -> None:
     """Report the units that left although the shop had removed them."""
     order = draft.view.order
-    if draft.read.cancelled and not order.cancelling:
-        if late := subtract_units(draft.read.cancelled, order.cancelled):
+    if draft.new_read.cancelled and not order.cancelling:
+        if late := subtract_units(draft.new_read.cancelled, order.cancelled):
             draft.conflict(f"{format_units(late)} shipped although the shop had removed or refunded the units")
-        draft.remember(cancelled=())
+        draft.update_read(cancelled=())
 
 
 def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, ...]:
     """Return the shop's lines. One whose product is now virtual was not removed, so it keeps its last state."""
     current = {line.id for line in order.lines}
-    missing = [line for line in draft.before.lines if line.id not in current]
+    missing = [line for line in draft.last_read.lines if line.id not in current]
     try:
         virtual = [line for line in order.exported.amounts().lines if line.digital] if missing else []
     except CommandRefused:
         virtual = []
     ids = {line.line_id for line in virtual}
-    skus = {line.sku for line in virtual} if draft.before.line_ids else set()  # a file has no line IDs
+    skus = {line.sku for line in virtual} if draft.last_read.line_ids else set()  # a file has no line IDs
     now_virtual = [line for line in missing if line.id in ids or line.sku in skus]
     return tuple(sorted([*order.lines, *now_virtual], key=lambda line: line.id))
 
 
 def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> Iterator[str]:
     """Yield the reasons why the shop's lines may not say what its staff want."""
-    refunded = {line.id: line.refunded for line in draft.before.lines}
+    refunded = {line.id: line.refunded for line in draft.last_read.lines}
     removed_ids = refunded.keys() - {line.id for line in lines}
     cause = unreadable_amounts(order) if removed_ids else ""
     if cause:
         yield cause
-    if order.updated_at < draft.before.modified_at:
+    if order.updated_at < draft.last_read.modified_at:
         yield "the shop shows an older version of the order, perhaps from a backup"
     shipped = draft.shipped()
     unreported = unreported_units(draft, order)
@@ -111,7 +111,8 @@ def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> 
 
 
 def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
-    before = {line.id: line for line in draft.before.lines}
+    """Compare each line of the last read with the shop's current line. A missing line counts as a quantity of 0."""
+    before = {line.id: line for line in draft.last_read.lines}
     now = {line.id: line for line in lines}
     unshipped = draft.unshipped()
     shipped = draft.shipped()

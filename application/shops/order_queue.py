@@ -49,6 +49,8 @@ _OUTAGES = (Unavailable, RateLimited, Misconfigured, IntakeClosed, StoreUnavaila
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderQueue:
+    """Processes the due orders of the shop `name`. With `notifies`, the shop emails the customer about each parcel."""
+
     name: str
     calls: ShopCalls
     orders: ShopOrders

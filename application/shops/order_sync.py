@@ -88,7 +88,7 @@ class SyncShopOrder(OrderCommand):
             before = last_read or first_read(view, self.order, self.shop)
             result = self._sync(Draft(view, before, context), self.order)
         elif last_read:
-            result = _gone(Draft(view, last_read, context))
+            result = _missing_from_shop(Draft(view, last_read, context))
         else:
             result = SyncResult(view, ())
         self.results.append(result)
@@ -101,9 +101,9 @@ class SyncShopOrder(OrderCommand):
         """Apply a read of the order, unless it is another order or unreadable, and choose the next write."""
         is_first_read = draft.view.process.shop.last_read is None
         original = details.original_person(draft)
-        if order.created_at != draft.before.created_at:
+        if order.created_at != draft.last_read.created_at:
             if not _has_same_lines_and_address(draft, order, original):
-                return _gone(draft)._replace(is_other_order=True)
+                return _missing_from_shop(draft)._replace(is_other_order=True)
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
         lacks_lines = not order.lines and order.status not in ENDED
         cause = unreadable_amounts(order) if lacks_lines else ""
@@ -111,18 +111,18 @@ class SyncShopOrder(OrderCommand):
             draft.conflict(f"the order cannot be read from the shop: {cause}", once=True)
             return SyncResult(draft.view, draft.changes)
 
-        draft.remember(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
+        draft.update_read(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
         lines.check_cancellations(draft)
         self._follow(draft, order, original, is_first_read=is_first_read)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
         has_work = bool(report) or draft.view.has_unshipped_goods()
         has_shipped_all = bool(draft.view.process.shop.reports) and not has_work
-        draft.remember(is_finished=draft.before.is_finished or (has_shipped_all and order.status == "completed"))
-        if is_first_read or draft.read != draft.before:
-            draft.record(structs.replace(draft.read, modified_at=order.updated_at, at=draft.context.now))
+        draft.update_read(is_finished=draft.last_read.is_finished or (has_shipped_all and order.status == "completed"))
+        if is_first_read or draft.new_read != draft.last_read:
+            draft.record(structs.replace(draft.new_read, modified_at=order.updated_at, at=draft.context.now))
 
-        missing = _missing(draft, order)
+        missing = _missing_units(draft, order)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
         if is_done_here and missing and not money_owed(draft.view):  # the refund of money owed may remove the units
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
@@ -130,10 +130,11 @@ class SyncShopOrder(OrderCommand):
                 f"nothing is left to ship, but the shop still expects {goods}; remove them or end the order there",
                 once=True,
             )
-        complete = is_done_here and has_shipped_all and not missing and not draft.read.is_finished
+        complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
         return SyncResult(draft.view, draft.changes, report, complete, uncounted=missing & Counter(order.reserved))
 
     def _confirm_write(self, draft: Draft) -> None:
+        """Report a conflict if a write had an unexpected result, or if the shop does not show the written parcel."""
         incident = self.incident
         if self.written and all(report.parcel != self.written for report in draft.view.process.shop.reports):
             shipments.mark_reported(draft, self.written)
@@ -156,30 +157,31 @@ class SyncShopOrder(OrderCommand):
         if original and order.status not in ENDED:
             details.follow_address(draft, order, original)
         shipments.follow_shipments(draft, order, is_first_read=is_first_read)
-        if order.status in ENDED and draft.before.status not in ENDED:
+        if order.status in ENDED and draft.last_read.status not in ENDED:
             _end(draft, order)
         if not (reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
             refunds.record_refunds(draft, order)
         _follow_status(draft, reason)
-        draft.remember(status=order.status, reason=reason)
+        draft.update_read(status=order.status, reason=reason)
 
 
 def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Person | None) -> bool:
-    if original is None or set(order.lines) != set(draft.before.lines):
+    if original is None or set(order.lines) != set(draft.last_read.lines):
         return False
-    return details.address_hash(draft, order, original) == draft.before.address
+    return details.address_hash(draft, order, original) == draft.last_read.address
 
 
-def _gone(draft: Draft) -> SyncResult:
+def _missing_from_shop(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
-    if can_still_ship(draft.view) or (shipments.has_unreported(draft) and draft.before.status not in ENDED):
+    if can_still_ship(draft.view) or (shipments.has_unreported(draft) and draft.last_read.status not in ENDED):
         draft.conflict("the shop no longer has this order; it was deleted, or lost in a restore", once=True)
     return SyncResult(draft.view, draft.changes)
 
 
 def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
-    before = draft.before
-    if before.status in ENDED and order.status not in ENDED and _missing(draft, order):
+    """Report a conflict if the shop has reopened an order that is cancelled or completely shipped here."""
+    before = draft.last_read
+    if before.status in ENDED and order.status not in ENDED and _missing_units(draft, order):
         draft.conflict(
             f"the order is no longer {before.status} in the shop, but it stays cancelled here; to ship it, create a new order in the shop"
         )
@@ -200,11 +202,11 @@ def _follow_status(draft: Draft, reason: str) -> None:
     """Hold the order while there is a reason. If an operator has released that hold, only a new reason renews it."""
     if not reason and STATUS_HOLD in draft.view.order.holds:
         draft.run(ReleaseOrder, name=STATUS_HOLD)
-    elif reason not in {"", draft.before.reason} and can_still_ship(draft.view):
+    elif reason not in {"", draft.last_read.reason} and can_still_ship(draft.view):
         draft.hold(STATUS_HOLD)
 
 
-def _missing(draft: Draft, order: OrderSnapshot) -> Counter[str]:
+def _missing_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     """Return, by SKU, the units that the shop expects and that have neither shipped nor will."""
     kept = draft.kept()
     units = Counter[str]()

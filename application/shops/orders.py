@@ -104,7 +104,8 @@ class ShopOrders:
         result = command.results[-1]
         if order and result.is_other_order:
             problem = "has the ID of another order that was imported earlier; the shop may have been restored"
-            return self._left(row, order, problem=f"{problem}. Create the order again in the shop, and cancel this one")
+            problem += ". Create the order again in the shop, and cancel this one"
+            return self._not_imported(row, order, problem=problem)
         news = "; ".join(_summaries(result.changes))
         outcome = self._synced(row, order, result)
         return replace(outcome, action="update", detail=news) if news else outcome
@@ -156,7 +157,7 @@ class ShopOrders:
         read = view.process.shop.last_read
         if read and read.shop in self._other_shops and not is_from_other_shop(order.id, placed):
             problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
-            return self._left(row, order, problem=problem, why=f"imported through the shop {read.shop}")
+            return self._not_imported(row, order, problem=problem, why=f"imported through the shop {read.shop}")
         is_other = is_from_other_shop(order.id, placed) or times_conflict(order.created_at, placed.ordered_at)
         if placed.shop == order.exported.shop and not is_other:
             return self.update(replace(row, order_id=placed.order_id), order)
@@ -164,7 +165,7 @@ class ShopOrders:
             "has the ID of an order that came from elsewhere. If they are different orders, set the shop's id_prefix; "
             "otherwise complete it in the shop by hand"
         )
-        return self._left(row, order, problem=problem if order.status == "open" else "", why="its ID is in use")
+        return self._not_imported(row, order, problem=problem if order.status == "open" else "", why="its ID is in use")
 
     def _prepare(self, row: ShopOrderRow, order: OrderSnapshot, cursor: ShopCursor) -> Outcome | OrderSubmission:
         """Return the order to import, or else why it is left alone.
@@ -177,14 +178,14 @@ class ShopOrders:
         has_goods = any(line.quantity > line.refunded for line in order.lines)
         is_unreadable = not order.lines and order.status not in ENDED and unreadable_amounts(order)
         if not has_goods and not is_unreadable and order.status not in ENDED:
-            return self._left(row, order, why="nothing to ship")
+            return self._not_imported(row, order, why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
             problem = "is open, but older than the start date. Ship it by hand, or import it with `shops sync --since`"
-            return self._left(row, order, problem=problem if is_recent else "", why="older than the start date")
+            return self._not_imported(row, order, problem=problem if is_recent else "", why="older than the start date")
         if order.status != "open" and not is_missed:
             problem = f"is {order.reason}" if order.needs_attention else ""
-            return self._left(row, order, problem=problem, why=order.reason or order.status)
+            return self._not_imported(row, order, problem=problem, why=order.reason or order.status)
         try:
             return to_submission(order, self._options)
         except Refusal as refusal:
@@ -194,7 +195,7 @@ class ShopOrders:
         """Accept the orders in one commit. If another source has just stored one, link it instead."""
         if self._intake is None:
             for row, order, submission in new:
-                yield replace(self._left(row, order), action="import", detail=_describe(order, submission))
+                yield replace(self._not_imported(row, order), action="import", detail=_describe(order, submission))
             return
         self._importing = {encode_id(item.order_id): self._command(item.order_id, order) for _, order, item in new}
         outcomes = self._intake.accept([item for *_, item in new], [None] * len(new)) if new else []
@@ -221,9 +222,9 @@ class ShopOrders:
 
     def _refused(self, row: ShopOrderRow, order: OrderSnapshot, refusal: Refusal) -> Outcome:
         problem = f"cannot be imported: {describe_refusal(refusal)}" if order.status == "open" else ""
-        return self._left(row, order, problem=problem, why=order.status)
+        return self._not_imported(row, order, problem=problem, why=order.status)
 
-    def _left(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
+    def _not_imported(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
         """Describe an order that Orderwright does not ship. Once it is final in the shop, it is no problem."""
         label = self._label(order)
         row = self._with_units(row, order, order.reserved)
@@ -254,6 +255,7 @@ class ShopOrders:
         )
 
     def _with_units(self, row: ShopOrderRow, order: OrderSnapshot | None, uncounted: Mapping[str, int]) -> ShopOrderRow:
+        """Return the row after a successful read, with the reserved units that the published stock must allow for."""
         return replace(
             row,
             failures=0,

@@ -1,4 +1,4 @@
-"""What a pass did with each order and SKU."""
+"""The report of one synchronization pass with a connected shop: what the pass did with each order and SKU."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -48,9 +48,9 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     """
     debt = _debt(draft.view)
     unpaid = debt - draft.view.process.settled.get("outside", 0)
-    refunded = max(0, order.refunded - draft.read.surplus)
+    refunded = max(0, order.refunded - draft.new_read.surplus)
     new_refund = min(new_refund, refunded)
-    explained_before = draft.read.explained
+    explained_before = draft.new_read.explained
     has_no_money = not order.collected or order.received == 0
     is_whole_order_cancelled = order.status in {"cancelled", "refunded", "trashed"} and not draft.shipped()
     if is_whole_order_cancelled:
@@ -65,8 +65,8 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     if new_refund and unpaid > 0 and abs(unpaid - new_refund) <= rounding:
         paid = unpaid
         explained = explained_before + new_refund
-    lowered = draft.before.total - draft.read.total if order.received is None and draft.before.total else 0
-    draft.remember(explained=explained, unrefundable=max(0, draft.read.unrefundable + lowered))
+    lowered = draft.last_read.total - draft.new_read.total if order.received is None and draft.last_read.total else 0
+    draft.update_read(explained=explained, unrefundable=max(0, draft.new_read.unrefundable + lowered))
     settled = min(paid, unpaid)
     if settled > 0:
         money = Money(amount=settled, currency=order.currency)

@@ -34,16 +34,17 @@ def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool)
     conflicts = draft.view.process.shop.conflicts
     for shipment in _new_shipments(draft, order):
         covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
-        is_ours = {order.status, draft.before.status} <= ACTIVE  # otherwise another location may have shipped it
+        is_ours = {order.status, draft.last_read.status} <= ACTIVE  # otherwise another location may have shipped it
         _follow_shipment(draft, replace(shipment, units=draft.to_ship()) if covers_rest else shipment, is_ours=is_ours)
-    is_newly_completed = order.status == "completed" and draft.before.status != "completed"
+    is_newly_completed = order.status == "completed" and draft.last_read.status != "completed"
     has_new_conflict = conflicts != draft.view.process.shop.conflicts
     if is_newly_completed and draft.unshipped() and not has_new_conflict:
         _follow_completion(draft)
     if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
         for number in _unreported(draft):
             mark_reported(draft, number)
-    draft.remember(shipments=tuple(sorted({*draft.before.shipments, *(shipment.id for shipment in order.shipments)})))
+    shipment_ids = {shipment.id for shipment in order.shipments}
+    draft.update_read(shipments=tuple(sorted(shipment_ids.union(draft.last_read.shipments))))
     if order.status in ACTIVE:
         _check_reports(draft, order)
 
@@ -138,7 +139,7 @@ def _is_same(shipment: Shipment, number: int, tracking: str, units: Counter[str]
 def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
     """Omit the shipments that are known, and those that only repeat the tracking number of a parcel."""
     reports = draft.view.process.shop.reports
-    known = {report.shipment for report in reports}.union(draft.before.shipments)
+    known = {report.shipment for report in reports}.union(draft.last_read.shipments)
     left = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
     unmatched = left - {report.tracking for report in reports if report.shipment}
     new = []
@@ -161,7 +162,7 @@ def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None
         if not refusal:
             mark_reported(draft, number, shipment.id)
             return
-    skus = {line.id: line.sku for line in (*draft.before.lines, *draft.read.lines)}
+    skus = {line.id: line.sku for line in (*draft.last_read.lines, *draft.new_read.lines)}
     goods = [f"{count} x {skus.get(line_id, 'an item')}" for line_id, count in shipment.units.items()]
     tracking = f"tracking number {shipment.tracking}" if shipment.tracking else ""
     details = "; ".join(filter(None, [", ".join(goods[:10]), tracking]))

@@ -20,7 +20,7 @@ _CHECK_PROCESS = "check that `orderwright shop-sync` is running with the current
 
 
 class ShopStatus(NamedTuple):
-    """`health` is None until the shop has a start date."""
+    """A shop's progress and its `doctor` finding. `health` is None until the shop has a start date."""
 
     name: str
     health: ShopHealth | None

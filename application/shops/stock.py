@@ -31,7 +31,11 @@ class _Demand(NamedTuple):
 
 
 class Catalog(NamedTuple):
-    """A shop's products: `publishable`, with the recipe of each (of itself, unless it is a bundle), and the others."""
+    """A shop's products, sorted by whether their stock can be published.
+
+    A `publishable` product comes with its recipe, which is one unit of itself unless it is a bundle. No warehouse has
+    ever had the `unknown` products, and the shop keeps no stock figure for those that are `not_counted`.
+    """
 
     publishable: list[tuple[Product, Recipe]]
     without_sku: list[Product]
@@ -42,7 +46,7 @@ class Catalog(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SaleableStock:
-    """`warehouses` are those with tracked stock. `untracked` holds the encoded SKUs that the others supply."""
+    """The stock on sale at the tracked `warehouses`. `untracked` holds the encoded SKUs that the others supply."""
 
     store: TransactionalStore
     unshipped_orders: Callable[[], Sequence[str]]
@@ -78,7 +82,7 @@ class SaleableStock:
     def quantities(
         self, products: Sequence[tuple[Product, Recipe]], uncounted: Counter[str], safety_stock: int
     ) -> Iterator[tuple[Product, int]]:
-        """Yield the units on sale. `uncounted` is by the shops' SKUs, which may be bundles."""
+        """Yield the units on sale. `uncounted` are those that shops reserved for orders which Orderwright lacks."""
         recipes = self.store.bundles.recipes({encode_id(sku) for sku in uncounted})
         reserved = Counter[str]()
         for sku, count in uncounted.items():
@@ -129,7 +133,7 @@ class SaleableStock:
 
 
 def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Counter[str], Counter[str]]:
-    """Return the sum of all shops' `uncounted` units, and of this shop's `included` units."""
+    """Return the units that all shops reserved for orders which Orderwright lacks, and those in this shop's figures."""
     uncounted = Counter[str]()
     included = Counter[str]()
     for name, row in rows:
@@ -140,7 +144,7 @@ def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Cou
 
 
 def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:
-    """Subtract the demand, except for the part that was allocated after the orders were read."""
+    """Return the unallocated units less the demand, except for demand that was allocated after the orders were read."""
     missing = Counter({order_id: item.units for order_id, item in demand.items()})
     for stock in levels:
         for parcel, quantity in stock.allocations.items():

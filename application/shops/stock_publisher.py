@@ -61,6 +61,7 @@ class StockPublisher:
     def _changes(
         self, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]]
     ) -> Iterator[tuple[Product, int]]:
+        """Yield each product whose figure in the shop is wrong, with the figure that the shop should have."""
         uncounted, included = shop_units(rows, self.name)
         publishable = self.saleable.classify(products).publishable
         for product, on_sale in self.saleable.quantities(publishable, uncounted, self.settings.safety_stock):

@@ -165,6 +165,7 @@ class AdjustStock(StockQuantityCommand):
 
 
 def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: StockContext) -> StockPlan:
+    """Plan a supplier's receipt or, if the delivery ID names a transfer, the events that take the units from it."""
     transfer = history.find(receipt)
     if transfer is None:
         receive = stocks.Receive(quantity=receipt.quantity, delivery=receipt.delivery, at=context.now)

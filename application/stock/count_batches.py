@@ -90,6 +90,7 @@ class CountRun:
 
 
 def _assess(count: CountStock, handler: StockHandler, history: CountHistory, book: StockBook) -> CountedSku:
+    """Return what one count would change, or why it would be refused."""
     sku = CountedSku(count)
     try:
         handler.require_tracked(count)

@@ -169,6 +169,7 @@ class CountHistory:
         return fulfillments.DECIDER.fold(row.event for row in rows if row.recorded_at <= at or row.version == 1)
 
     def _packed_units(self, count: CountStock, at: datetime) -> int:
+        """Return the units in packed parcels at `at`. Refuse a count that does not say whether it includes them."""
         parcels = [self._parcel(name, at) for name in self._parcels(count)]
         units = sum(by_sku(parcel.packed).get(encode_id(count.sku), 0) for parcel in parcels if not parcel.has_left())
         if units and count.packed_included is None:

@@ -184,6 +184,7 @@ class CancelIncomingStock(StockCommand):
         return [command._plan(context, histories.get(command.delivery)) for command in commands]  # noqa: SLF001
 
     def _plan(self, context: StockContext, history: TransferHistory | None) -> StockPlan:
+        """End the delivery. A transfer's units return to its origin, where they are written off if they are lost."""
         stream = self.stream()
         incoming = context.stock[stream].incoming.get(self.delivery)
         if incoming is None and self.lost is not None:

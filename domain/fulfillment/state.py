@@ -420,6 +420,7 @@ def _with_tracking(parcel: Fulfillment, tracking: str, carrier: str) -> Fulfillm
 
 
 def _apply_tracking_corrected(parcel: Fulfillment, event: events.TrackingCorrected) -> Fulfillment:
+    """Correct the tracking data of the shipment. A cancelled parcel keeps its label's number, for the refund."""
     if report := parcel.sent_report:
         parcel = replace(parcel, sent_report=replace(report, tracking=event.tracking, carrier=event.carrier))
     if parcel.sent_anyway:

@@ -271,6 +271,7 @@ def _apply_cancellation(order: Order, event: events.LinesCancelled) -> Order:
 
 
 def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
+    """Cancel and append the edit's lines. The order needs a new risk check, and an allocation if it gained lines."""
     placed = order.placed
     if placed is None:
         return order

@@ -64,7 +64,7 @@ def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Itera
 def captures_and_voids(
     order_id: str, payment: Payment, state: PaymentState, now: datetime
 ) -> Iterator[events.PaymentEvent]:
-    """Yield only the differences in the captured and authorized amounts."""
+    """Yield the capture or void that was made at the provider, if its captured or authorized amount differs."""
     currency = state.captured.currency
     extra = state.captured.amount - payment.captured_on(state.reference)
     if extra < 0:

@@ -2,6 +2,8 @@
 
 An order starts with the steps that are cheap or easy to undo: risk assessment, payment authorization and stock
 allocation. Shipping and payment capture follow.
+
+A job's ordinal is usually the number of earlier runs of its step plus one, so each new run gets a new `JobKey`.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -40,7 +42,7 @@ from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import delays_capture
 from orderwright.domain.process.payments.timing import (
     awaits_capture,
-    defers_capture,
+    capture_awaits_last_parcel,
     ended_unseen,
     first_authorization_due,
     release_date,
@@ -164,7 +166,11 @@ def _warehouse_job(view: OrderView, step: Step, number: int, ordinal: int, due: 
 
 
 def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
-    """Yield the one payment operation that is pending or may start."""
+    """Yield at most one payment job: the pending operation, or else a capture, a refund or a void.
+
+    A capture that must wait is replaced by the authorization's `expire` timer, which ends the wait in time to capture.
+    The `void` step returns all unneeded money, so it also approves the automatic refunds.
+    """
     order = view.order
     payment = view.payment
     if payment.open:
@@ -172,7 +178,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in to_capture(view):
-        if defers_capture(view) or delays_capture(view):
+        if capture_awaits_last_parcel(view) or delays_capture(view):
             due = payment.last_call(policy.authorization_margin)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:
@@ -248,7 +254,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _edit_jobs(view, order.editing.number)
     elif order.holds:
         yield from _hold_jobs(view)
-    elif ended_unseen(view, policy):
+    elif ended_unseen(view, policy):  # cancelled before its checkout payment was read, which this step does
         yield _job(view, Step.AUTHORIZE)
     else:
         yield from _planning_jobs(view, policy)
@@ -256,7 +262,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
 def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[DesiredJob]:
     """Yield the job once the warehouse and the carrier have said which parcels can still be changed."""
-    if view.payment.open is None and not _has_unsettled_parcel(view):
+    if view.payment.open is None and not _awaits_parcel_call(view):
         checks = _final_label_checks(view, view.fulfillments)
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
 
@@ -297,11 +303,12 @@ def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield _job(view, Step.SURCHARGE, number, ordinal)
 
 
-def _has_unsettled_parcel(view: OrderView) -> bool:
+def _awaits_parcel_call(view: OrderView) -> bool:
     return any(parcel.open or _must_cancel_pick(view, parcel) for parcel in view.fulfillments.values())
 
 
 def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
+    """Yield a new authorization once the lapsed one is used up or voided, or its void was rejected."""
     payment = view.payment
     if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
         yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
@@ -309,7 +316,7 @@ def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the job that is due now, once it is known whether the parcels that lost units have left."""
-    if view.order.is_incomplete() and _has_unsettled_parcel(view):
+    if view.order.is_incomplete() and _awaits_parcel_call(view):
         return
     checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
     yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, release_date(view))]

@@ -56,7 +56,7 @@ class TransferReconciler:
 
     _transfers: dict[tuple[str, str], _Totals] = field(default_factory=dict)
     _with_surplus: defaultdict[str, list[_Totals]] = field(default_factory=lambda: defaultdict(list))
-    _supplied: set[int] = field(default_factory=set)
+    _supplier_hashes: set[int] = field(default_factory=set)
     _counted_at: dict[str, datetime] = field(default_factory=dict)
     _pruned_at: datetime | None = None
 
@@ -84,6 +84,10 @@ class TransferReconciler:
             yield (sku, delivery), Difference(kind=kind, order_id="", subject=subject, here=here, there=there)
 
     def _read_delivery(self, stream: str, warehouse: str, sku: str, event: _DeliveryEvent) -> None:
+        """Update a transfer's totals. Of a supplier's delivery keep only a hash, so that its receipts are no surplus.
+
+        `booked_at` moves whenever units are booked back at the origin, because only a later count can confirm them.
+        """
         totals = self._transfers.get((sku, event.delivery))
         origin = _origin(warehouse, event)
         if totals is None and origin:
@@ -91,7 +95,7 @@ class TransferReconciler:
             self._transfers[sku, event.delivery] = totals
         is_from_supplier = isinstance(event, stocks.StockExpected) and not origin
         if totals is None or is_from_supplier:
-            self._supplied.add(hash((stream, event.delivery)))
+            self._supplier_hashes.add(hash((stream, event.delivery)))
             return
         totals.changed_at = event.at
         match event:
@@ -109,7 +113,7 @@ class TransferReconciler:
             case stocks.StockReceived():
                 totals.unreceived -= event.transferred
                 totals.in_transit[warehouse] = max(0, totals.in_transit[warehouse] - event.quantity)
-                if hash((stream, event.delivery)) not in self._supplied:
+                if hash((stream, event.delivery)) not in self._supplier_hashes:
                     self._add_surplus(sku, totals, event.quantity - event.transferred)
                 if warehouse == totals.origin and event.quantity > event.transferred:
                     totals.booked_at = event.at

@@ -98,7 +98,7 @@ LabelEvent = (
 
 
 class ReturnLabel(Struct, frozen=True, kw_only=True):
-    """`calls` counts the carrier calls, `open` is the one without a result, and `error` is the latest rejection."""
+    """A return's label. `calls` counts the carrier calls, `open` is pending, and `error` is the latest rejection."""
 
     requested: bool = False
     calls: int = 0

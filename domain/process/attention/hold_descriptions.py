@@ -78,39 +78,39 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
     if name == STATUS_HOLD and view.process.shop.last_read:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
-        action = "Decide the review at the payment provider. Release the hold only to ship without an approval."
-        return action, (override,)
+        advice = "Decide the review at the payment provider. Release the hold only to ship without an approval."
+        return advice, (override,)
     if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
-        action = "Check the invoice and the API key's permissions at the payment provider, then release the order."
-        return action, (release,)
+        advice = "Check the invoice and the API key's permissions at the payment provider, then release the order."
+        return advice, (release,)
     if reason is HoldReason.AWAITING_PAYMENT:
         change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
         actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
-        action = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
-        return f"{action}{or_cancel}.", actions
+        advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
+        return f"{advice}{or_cancel}.", actions
     if not cancel and reason not in {HoldReason.RECOVERY, HoldReason.PAYMENT_REVIEW}:
         return "Nothing is left to cancel. Review the order, then release it.", (release,)
     if reason is HoldReason.INCORRECT_ADDRESS:
         correct = Action(ActionName.CHANGE_ADDRESS, view.order_id)
-        action = "Cancel the order." if view.is_erased else "Correct the address, or cancel the order."
-        return action, (correct, *cancel, override)
+        advice = "Cancel the order." if view.is_erased else "Correct the address, or cancel the order."
+        return advice, (correct, *cancel, override)
     if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
-        action = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
-        return action, (release, *cancel)
+        advice = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
+        return advice, (release, *cancel)
     if reason is HoldReason.RECOVERY:
         return _recovery_advice(view, release)
     if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
         return _label_advice(view, release)
     unpaid = funding(view, value).unpaid
     if unpaid and cancel:
-        action = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
-        return action, (*cancel, override)
-    action = "Review the order, then release or cancel it." if cancel else "Review the order, then release it."
+        advice = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
+        return advice, (*cancel, override)
+    advice = "Review the order, then release or cancel it." if cancel else "Review the order, then release it."
     if reason is HoldReason.PAYMENT_REVIEW:
         due = to_charge(view, value)
         effect = "ships the goods and charges" if cancel else "charges"
-        action += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
-    return action, (release, *cancel)
+        advice += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
+    return advice, (release, *cancel)
 
 
 def _lack_of_warehouse(view: OrderView) -> str:
@@ -126,8 +126,8 @@ def _lack_of_warehouse(view: OrderView) -> str:
 def _label_advice(view: OrderView, release: Action) -> Advice:
     parcels = {n: parcel for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)}
     if any(parcel.voided for parcel in parcels.values()):
-        action = "Release the order to buy a new label, or report the parcel as shipped with another one."
-        return action, (release, *_reports_if_left(view, [n for n, parcel in parcels.items() if parcel.voided]))
+        advice = "Release the order to buy a new label, or report the parcel as shipped with another one."
+        return advice, (release, *_reports_if_left(view, [n for n, parcel in parcels.items() if parcel.voided]))
     details = [
         Action(ActionName.SET_PARCEL_DETAILS, view.order_id, parcel=number)
         for number, parcel in parcels.items()
@@ -150,8 +150,8 @@ def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advi
     """Return the advice for any other hold of an order whose shipped parcel is not recorded yet."""
     warning = f"Parcel {number} has shipped after the backup, so cancelling the whole order would refund it."
     if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined and not view.is_erased:
-        action = "Get a working payment method for the other goods, or cancel only those and release this hold."
-        return f"{warning} {action}", (Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id),)
+        advice = "Get a working payment method for the other goods, or cancel only those and release this hold."
+        return f"{warning} {advice}", (Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id),)
     return f"{warning} Cancel only the goods that must not ship, then release this hold.", (release,)
 
 
@@ -162,11 +162,11 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
         return _lost_edit_advice(view, paid_edit, release)
     numbers = unrecorded_parcels(view)
     if numbers and have_all_goods_left(view):
-        action = (
+        advice = (
             f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
             "backup, then release the order. All its goods were captured, so that records them as shipped."
         )
-        return action, (release, repeat_edit)
+        return advice, (release, repeat_edit)
     due = to_charge(view, value_remaining(view).amount)
     charge = _format(view, due) if due else "nothing more"
     if not view.has_unshipped_goods():
@@ -175,10 +175,10 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):
-        action = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
-        return action, (Action(ActionName.SHOW_ORDER, view.order_id),)
+        advice = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
+        return advice, (Action(ActionName.SHOW_ORDER, view.order_id),)
     if numbers:
-        return _report_advice(view, numbers, unshipped, release)
+        return _unrecorded_shipment_advice(view, numbers, unshipped, release)
     if not view.can_cancel():
         return f"Nothing is left to cancel, so release the order. {effect}", (release,)
     # A report comes before a cancellation, which would refund the goods that have left.
@@ -187,32 +187,33 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     if view.order.to_plan():
         if_left += " If no parcel has them, first repeat their stock deliveries and run `orderwright recover` again."
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
-        action = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
-        return action, (*reports, cancel, release)
-    action = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
-    return action, (release, repeat_edit, *reports, cancel)
+        advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
+        return advice, (*reports, cancel, release)
+    advice = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
+    return advice, (release, repeat_edit, *reports, cancel)
 
 
-def _report_advice(view: OrderView, lost: list[int], unshipped: list[int], release: Action) -> Advice:
-    action = (
-        f"The providers show a shipment as parcel {' and '.join(map(str, lost))}, but not its contents, and the numbers "
+def _unrecorded_shipment_advice(view: OrderView, shipped: list[int], unshipped: list[int], release: Action) -> Advice:
+    """Advise reporting the parcels that `shipped` in the time that a restore lost, and whose contents are unknown."""
+    advice = (
+        f"The providers show a shipment as parcel {' and '.join(map(str, shipped))}, but not its contents, and the numbers "
         "may differ now. Repeat any lost edit or cancellation. Then report each shipment separately, with its units and "
         "tracking number, on the parcel that has those units now. If a warehouse is still picking one, wait until it leaves."
     )
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
-    withdrawn = [number for number, parcel in view.fulfillments.items() if number in lost and parcel.stood_down]
+    withdrawn = [number for number, parcel in view.fulfillments.items() if number in shipped and parcel.stood_down]
     actions = (*_reports_if_left(view, unshipped + withdrawn), repeat_edit)
     if not view.order.to_plan():
-        return action, actions
-    action += (
+        return advice, actions
+    advice += (
         " If any of those units is in no parcel, first repeat its stock delivery and release the order. It then plans its "
         "parcels and is held again for your report."
     )
-    return action, (*actions, release)
+    return advice, (*actions, release)
 
 
 def _lost_paid_edit(view: OrderView) -> int:
-    """Return the number of a lost edit whose payment the shop has kept and no later edit has used, or 0."""
+    """Return the number of an edit that a restore removed and whose payment is kept and still unused, or 0."""
     for edit in reversed(view.order.edits):
         if edit.status == "applied":
             break
@@ -231,6 +232,7 @@ def _kept_for_edit(view: OrderView, number: int) -> int:
 
 
 def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
+    """Advise repeating edit `number`, which a restore removed after the customer had paid for it."""
     paid = _format(view, _kept_for_edit(view, number))
     value = value_remaining(view).amount
     refund = to_refund(view, value)
@@ -238,14 +240,14 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
     if unrecorded_parcels(view):
         goods = "records the old goods as shipped" if have_all_goods_left(view) else "asks which old goods have left"
     money = f"refunds {_format(view, refund)}" if refund else f"charges {_format(view, to_charge(view, value))}"
-    action = (
+    advice = (
         f"Edit {number} was lost, and the customer has paid {paid} for it. Repeat that edit without a new payment, and "
         f"any other lost change. Then release the order. A release without the edit {goods} and {money}."
     )
     repeat = Action(ActionName.REPEAT_EDIT, view.order_id, number=number)
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     can_cancel = view.can_cancel() and not unrecorded_parcels(view)
-    return action, (repeat, cancel, release) if can_cancel else (repeat, release)
+    return advice, (repeat, cancel, release) if can_cancel else (repeat, release)
 
 
 def _refused_labels(view: OrderView) -> Iterator[str]:

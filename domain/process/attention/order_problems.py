@@ -41,8 +41,8 @@ def order_items(view: OrderView) -> list[Item]:
     items = [item for rule in order_rules() for item in items_of(rule, view)]
     if view.is_erased:
         for index, item in enumerate(items):
-            action, actions = after_erasure(view.order_id, item.action, item.actions)
-            items[index] = replace(item, action=action, actions=actions)
+            advice, actions = after_erasure(view.order_id, item.action, item.actions)
+            items[index] = replace(item, action=advice, actions=actions)
     return items
 
 
@@ -82,13 +82,13 @@ def _unpaid_items(view: OrderView) -> Iterator[Item]:
     if numbers := unpaid_parcel_numbers(view):
         values = [parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)]
         amount = sum(values[1:], values[0])
-        action, actions = _unpaid_advice(view, numbers)
+        advice, actions = _unpaid_advice(view, numbers)
         yield Item(
             kind=Kind.UNPAID,
             key="unpaid",
             tag="sent, not paid",
             problem=f"Goods worth {format_money(amount)} shipped, but the payment failed",
-            action=action,
+            action=advice,
             actions=actions,
             amount=amount,
         )
@@ -112,26 +112,26 @@ def _unpaid_advice(view: OrderView, numbers: Sequence[int]) -> Advice:
 def _check_items(view: OrderView) -> Iterator[Item]:
     for number, parcel in view.fulfillments.items():
         if parcel.needs_repacking():
-            problem, action, actions = goods_checks.explain_repacking(view, number)
+            problem, advice, actions = goods_checks.explain_repacking(view, number)
             yield Item(
                 kind=Kind.PARCEL_CHECK,
                 key=f"check-{number}-packed",
                 tag=f"{'unpack' if parcel.stood_down else 'repack'} parcel {number}",
                 problem=problem,
-                action=action,
+                action=advice,
                 actions=actions,
             )
         for check in goods_checks.open_checks(view, number):
             if goods_checks.is_relevant(view, check):
-                problem, action, actions = goods_checks.explain(view, check)
-                action, actions = compensation_advice.for_check(view, action, actions)
+                problem, advice, actions = goods_checks.explain(view, check)
+                advice, actions = compensation_advice.for_check(view, advice, actions)
                 of_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
                 yield Item(
                     kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
                     key=check.key,
                     tag=f"check parcel {number}" if of_parcel else "check the stock",
                     problem=problem,
-                    action=action,
+                    action=advice,
                     actions=actions,
                 )
 
@@ -153,12 +153,12 @@ def _hold_items(view: OrderView) -> Iterator[Item]:
             problem += f": {cause}"
         if hold.until and view.has_unshipped_goods():
             problem += f"; unshipped units will be cancelled at {format_time(hold.until)}"
-        action, actions = hold_advice(view, name)
+        advice, actions = hold_advice(view, name)
         yield Item(
             kind=Kind.HOLD,
             key=f"hold-{hold.ordinal}",
             tag=f"hold {name}",
             problem=problem,
-            action=action,
+            action=advice,
             actions=(*actions, dismiss_action(view, f"hold-{hold.ordinal}")),
         )

@@ -54,6 +54,7 @@ def total_units(requests: Iterable[CheckRequested], *causes: CheckCause) -> tupl
 
 
 def _is_dismissed(view: OrderView, number: int, ordinal: int, *, is_change: bool) -> bool:
+    """Return whether the check was dismissed. A removal or addition can be dismissed as part of a range of checks."""
     dismissed = view.process.dismissed
     if not (dismissed and is_change):
         return check_key(number, ordinal) in dismissed

@@ -1,4 +1,7 @@
-"""Argument and result types of the order processing steps, and helpers that the steps share."""
+"""What every step works with: its inputs (`Context`, `StockBook`), its result (`StepResult`) and helpers for both.
+
+`Changes` are new events, grouped by stream. The `on_*` helpers produce them from commands, and `after` applies them.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence

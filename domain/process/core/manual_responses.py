@@ -1,6 +1,6 @@
-"""Build a substitute for a service's missing response, or the events for a call that had no effect.
+"""Turn an operator's report about a call with an unknown outcome into a service's response or into events.
 
-An operator reports which of the two applies.
+If the call succeeded, a function here builds the missing response. If it had no effect, one returns the events.
 """
 
 from typing import cast, get_args

@@ -38,6 +38,6 @@ class Restore(Struct, frozen=True, kw_only=True):
         """Return whether the lost period is so long that a service may have forgotten its earliest keys."""
         return policy.may_act_for(self.since, self.at) <= timedelta(0)
 
-    def follows(self, placed: OrderPlaced) -> bool:
+    def is_later_than_order(self, placed: OrderPlaced) -> bool:
         """Return whether the customer is known to have ordered before the restore."""
         return min(placed.ordered_at or placed.placed_at, placed.placed_at) < self.at or placed.order_id in self.listed

@@ -215,6 +215,7 @@ def _shippable_units(
 def _covered_units(
     warehouse: str, demand: Sequence[Units], stock: Mapping[tuple[str, str], int], bundles: Sequence[BundleLine]
 ) -> int:
+    """Return how many units of `demand` this warehouse could ship, without changing `stock`."""
     if bundles:
         return by_line(_allocate_with_bundles(warehouse, demand, dict(stock), bundles)[0]).total()
     free_by_sku: dict[str, int] = {}
@@ -246,6 +247,7 @@ def _allocate_with_bundles(
 def _allocate_from(
     warehouse: str, demand: Sequence[Units], stock: dict[tuple[str, str], int]
 ) -> tuple[list[Units], list[Units]]:
+    """Take what the warehouse has out of `stock`. Return the units taken and the units still needed."""
     taken = []
     remaining = []
     for units in demand:

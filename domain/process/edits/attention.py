@@ -18,25 +18,25 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         request = edit.request
         key = f"edit-{edit.request.number}"
         surcharge = view.payment.surcharges.get(request.number)
-        action = "Tell the customer, or edit the order again."
+        advice = "Tell the customer, or edit the order again."
         due = format_money(surcharge.amount if surcharge else view.money(request.due))
         to_pay_back = None
         if surcharge and surcharge.status == "captured":
             fate = "counts toward the order" if edit.refusal.reason == "lost" else "is refunded automatically"
-            action += f" Unless it was already refunded, the {due} paid for the edit {fate}."
+            advice += f" Unless it was already refunded, the {due} paid for the edit {fate}."
         elif surcharge and surcharge.void_failed:
-            action += f" Its authorization of {due} was not voided, so check it at the payment provider."
+            advice += f" Its authorization of {due} was not voided, so check it at the payment provider."
         elif request.paid_by:
-            action += f" Pay back the {due} that you have collected for the edit."
+            advice += f" Pay back the {due} that you have collected for the edit."
             to_pay_back = view.money(request.due)
         elif request.token and not (surcharge or edit.refusal.code):
-            action += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
+            advice += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
         yield Item(
             kind=Kind.EDIT,
             key=key,
             tag="edit not applied",
             problem=f"Edit {request.number} was not applied: {edit.refusal.explanation()}",
-            action=f"{action} Then dismiss this item.",
+            action=f"{advice} Then dismiss this item.",
             actions=(Action(ActionName.DISMISS, view.order_id, item=key, amount=to_pay_back),),
         )
 

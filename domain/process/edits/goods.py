@@ -106,6 +106,7 @@ def _renumber(view: OrderView, change: ParcelChange, context: Context) -> Change
 
 
 def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -> Changes:
+    """Add and allocate the components that a parcel needs besides the units that it kept through the edit."""
     if not change.added:
         return ()
     changes = allocation.add_to_parcel(view, change.number, change.added, context)

@@ -80,12 +80,12 @@ def _spare(view: OrderView) -> int:
     """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
     value = value_remaining(view)
     money = balance(view)
-    held = _approved(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
+    held = _still_collectable(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
     held -= unexplained_external_refunds(view, value.currency) + money.disputed
     return max(0, held - (value.amount - value_paid(view).amount))
 
 
-def _approved(view: OrderView) -> int:
+def _still_collectable(view: OrderView) -> int:
     """Return how much the order's own payment may still collect."""
     payment = view.payment
     if payment.authorized is None:

@@ -160,6 +160,7 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
 
 
 def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the response to the pending call for an edit's payment. Ignore a response to an earlier call."""
     surcharge = view.payment.surcharges.get(key.part)
     if surcharge is None:
         raise unexpected_response(key, response)

@@ -59,20 +59,20 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
         problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
         actions = [dismiss_action(view, key)]
         if alert.kind == "review":
-            action = "Decide the review at the payment provider."
+            advice = "Decide the review at the payment provider."
             if fraud_alerts.delays_capture(view):
                 problem += "; the capture waits for it"
         elif wait_for_payment(view) or not refund_limit(view):
-            action = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
+            advice = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
         else:
-            action = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
+            advice = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
             actions.append(Action(ActionName.REFUND_ALL, view.order_id, then_dismiss=True))
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key=key,
             tag=f"fraud {alert.kind}",
             problem=problem,
-            action=action,
+            action=advice,
             actions=tuple(actions),
         )
     is_cancelled = view.order.cancelled and not view.has_unshipped_goods()
@@ -114,7 +114,7 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
         amount = view.money(refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
         if amount.amount > 0:
             key = _appeal_key(number, amount.amount)
-            action, actions = wait_for_payment(view) or (
+            advice, actions = wait_for_payment(view) or (
                 "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
                 (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
             )
@@ -123,7 +123,7 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
                 key=key,
                 tag=f"{format_money(amount)} may be owed",
                 problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
-                action=action,
+                action=advice,
                 actions=actions,
                 amount=amount,
             )

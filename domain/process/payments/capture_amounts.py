@@ -42,7 +42,7 @@ def has_credit(view: OrderView) -> bool:
 
 
 def unused_credit(view: OrderView) -> int:
-    """Return the money that was received ahead of the parcels that it pays for, in minor units."""
+    """Return the credit (see `has_credit`) that no paid parcel has used yet, in minor units."""
     payment = view.payment
     if not has_credit(view):
         return 0
@@ -50,7 +50,8 @@ def unused_credit(view: OrderView) -> int:
     amounts = {**payment.captured, **payment.settled}
     collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
     credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
-    return max(0, credit - unapplied_surcharges(view) - (value.amount - collected))
+    used = value.amount - collected  # the part of the paid parcels' value that no capture or settlement covered
+    return max(0, credit - unapplied_surcharges(view) - used)
 
 
 def unapplied_surcharges(view: OrderView) -> int:

@@ -165,7 +165,7 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 
 
-def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved | ReturnCredited]:
+def _approved_refunds(view: OrderView) -> list[payments.Refund | OutsideRefundApproved | ReturnCredited]:
     """Return each refund once, unless it was withdrawn entirely. A refund may have a gateway and an outside part."""
     kept = {number: refund for number, refund in view.payment.refunds.items() if refund.kept()}
     fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
@@ -178,7 +178,7 @@ def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved |
 
 def refunded_units(view: OrderView) -> Counter[int]:
     """Return the refunded quantities by line number."""
-    return by_line(units for refund in _approved(view) for units in refund.units)
+    return by_line(units for refund in _approved_refunds(view) for units in refund.units)
 
 
 def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
@@ -194,7 +194,7 @@ def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
 
 
 def _refunded_shipping(view: OrderView) -> int:
-    return sum([refund.shipping for refund in _approved(view)])
+    return sum([refund.shipping for refund in _approved_refunds(view)])
 
 
 def refundable_shipping(view: OrderView) -> int:

@@ -135,6 +135,7 @@ def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResul
 
 
 def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record an authorization, a prepayment or a decline, and request a sync if the provider has more to report."""
     now = context.now
     match response:
         case outside.PaymentAuthorized():
@@ -335,6 +336,7 @@ def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payme
 
 
 def conclude_capture(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the capture. After a rejection, hold the order and request a sync."""
     parcel_id = fulfillment_id(key.order_id, key.part)
     now = context.now
     match response:

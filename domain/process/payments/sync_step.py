@@ -71,6 +71,7 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
 
 
 def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
+    """Return whether the step would act on a payment that staff or the customer may have changed at the provider."""
     order = view.order
     payment = view.payment
     match key.step:

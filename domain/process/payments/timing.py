@@ -66,7 +66,7 @@ def _can_still_capture(view: OrderView, number: int) -> bool:
     return not view.payment.closed_by_capture and parcel_value(view, number).amount <= view.payment.remainder()
 
 
-def defers_capture(view: OrderView) -> bool:
+def capture_awaits_last_parcel(view: OrderView) -> bool:
     """Return whether to wait for more parcels, because the payment allows only one capture and is still valid."""
     payment = view.payment
     if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:

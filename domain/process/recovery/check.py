@@ -1,4 +1,9 @@
-"""Apply the providers' response to a recovery check, and decide whether the order needs an operator."""
+"""Conclude the check that compares an order with its providers after a database restore or failover.
+
+A call is "lost" if a provider executed it but the restore removed its events. The check records the lost calls and
+collects "doubts": sentences that tell an operator what the evidence leaves open. A doubt holds an order that could
+still ship or capture. `Restore`, `LostCalls` and `RecoveryChecked` describe the inputs and the result.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -23,8 +28,8 @@ from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.recovery import money, surcharges
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.process.recovery.goods import (
+    create_parcels_to_report,
     leave_unrecorded,
-    plan_for_a_report,
     record_charged_surplus,
     record_goods,
 )
@@ -71,7 +76,7 @@ def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Se
 def record_lost_calls(
     view: OrderView, response: outside.LostCalls, context: Context, *, erased: bool = False
 ) -> Changes:
-    """Return the events of the check. `erased` means that the customer was erased after the backup."""
+    """Record the lost calls, and hold the order if doubts remain. `erased` marks an erasure after the backup."""
     captures = [call.key for call in response.calls if isinstance(call.answer, outside.PaymentCaptured)]
     keys = unrecorded(view, [call.key for call in response.calls], captures)
     calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]
@@ -82,27 +87,27 @@ def record_lost_calls(
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
     draft, refunds = _record(draft, response)
-    is_in_backup = confirmed and context.restore is not None and context.restore.follows(view.placed)
+    is_in_backup = confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
     if lost or is_in_backup:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         _doubt_remaining_steps(draft, view, response)
-    unconfirmed = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
-    if unconfirmed:
+    jobs_to_confirm = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
+    if jobs_to_confirm:
         draft.doubts.append("an approved refund may already have been paid")
     if draft.view.order.cancelling and draft.shipped:
         order = draft.view.order
-        unconfirmed.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))
-    return _finish(draft, response, found, unconfirmed)
+        jobs_to_confirm.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))
+    return _finish(draft, response, found, jobs_to_confirm)
 
 
 def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.LostCalls) -> None:
     """Add the doubts that a lack of evidence leaves. If goods may have shipped, plan the parcels for staff to report."""
-    unverifiable = list(_unverifiable(draft.view, response, draft.context))
+    unverifiable = list(_gaps_in_evidence(draft.view, response, draft.context))
     is_repeated_check = HoldReason.RECOVERY in before.order.holds
     is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, draft.context)
     may_have_shipped = unverifiable or before.process.recovery.shipped
     if may_have_shipped and is_ready:
-        plan = plan_for_a_report(draft.view, draft.context)
+        plan = create_parcels_to_report(draft.view, draft.context)
         if plan and is_repeated_check:  # the plan releases the earlier hold
             draft.doubts += before.process.recovery.doubts
         draft.apply(plan)
@@ -139,7 +144,7 @@ def _signs_of_a_change(view: OrderView, lost: Sequence[Call], *, erased: bool) -
         yield "the customer was erased after the backup, so the order had been shipped or cancelled"
 
 
-def _unverifiable(view: OrderView, response: outside.LostCalls, context: Context) -> Iterator[str]:
+def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Context) -> Iterator[str]:
     """Yield why the lack of evidence does not show that the order's remaining steps are still to be done."""
     may_have_shipped = view.has_unshipped_goods() and _was_ready_to_ship(view, context)
     for service in response.unverifiable:
@@ -178,8 +183,8 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     if not (is_pickup or by_staff):
         return False
     # With a single capture, the order waits for its last parcel before it captures.
-    defers_capture = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
-    if outstanding_value(view).amount and not (payment.taken or defers_capture):
+    captures_later = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
+    if outstanding_value(view).amount and not (payment.taken or captures_later):
         return False
     needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
     may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
@@ -193,7 +198,7 @@ def _unsent_refunds(view: OrderView) -> Iterator[LocalJobKey]:
 
 
 def _finish(
-    draft: Draft, response: outside.LostCalls, found: Sequence[str], unconfirmed: Sequence[LocalJobKey]
+    draft: Draft, response: outside.LostCalls, found: Sequence[str], jobs_to_confirm: Sequence[LocalJobKey]
 ) -> Changes:
     """Add the event that ends the check, and the hold if there are doubts about goods or a capture."""
     view = draft.view
@@ -205,7 +210,7 @@ def _finish(
         at=now,
         found=tuple(found),
         doubts=tuple(dict.fromkeys([*earlier, *doubts])),
-        unconfirmed=tuple(unconfirmed),
+        unconfirmed=tuple(jobs_to_confirm),
         unrecorded=tuple(draft.unrecorded),
         shipped=tuple(draft.shipped),
     )

@@ -1,4 +1,4 @@
-"""The working state of a recovery check: the order so far, and the lost calls that are not yet recorded."""
+"""The working state of the check after a database restore: the order so far, and the lost calls still to record."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
@@ -29,7 +29,7 @@ _SURCHARGE_CALLS = ("auth", "capture", "void")
 
 
 class Call(NamedTuple):
-    """A lost call, with the job that made it. `subject` is the order or parcel ID at the start of its key."""
+    """A call whose events the restore removed, with its job. `subject` is the order or parcel ID in its key."""
 
     job: JobKey
     subject: str
@@ -85,7 +85,7 @@ class Call(NamedTuple):
 
 @dataclass(slots=True)
 class Draft:
-    """An order with the events that the check has produced so far. The lists end up in `RecoveryChecked`."""
+    """An order with the events that the check has produced so far. Each `take` method shortens `calls`."""
 
     view: OrderView
     context: Context

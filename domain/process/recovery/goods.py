@@ -1,7 +1,8 @@
-"""Record an order's lost labels, picks and shipments.
+"""Record the labels, picks and shipments whose events a database restore removed. This module calls them "lost".
 
-Providers do not report what a parcel contained. The check therefore records a shipment only if the captured amount or
-the label's unit count confirms the contents. Otherwise it records none of the order's parcel calls.
+Providers do not report what a parcel contained. The check therefore replays the calls on a copy of the draft, taking
+each from `Draft.calls` when the parcel's state allows it. It keeps the copy only if the captured amount or the label's
+unit count confirms the contents. Otherwise it records none of the order's parcel calls.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -47,13 +48,13 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     """Return the draft with the parcel calls recorded, or else with a doubt and the parcels that have shipped."""
     trial = draft.copy()
     savepoint = draft.context.stock.savepoint()
-    paid = {call.job.part for call, _ in _captures(draft)}
+    paid = {call.job.part for call, _ in _lost_captures(draft)}
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     doubt = ""
     for number in sorted({*paid, *response.shipped, *(call.job.part for call in calls)}):
-        doubt = _plan(trial, number)
+        doubt = _ensure_parcel_exists(trial, number)
         if not doubt:
-            doubt = _other_warehouse(trial, number, response)
+            doubt = _warehouse_mismatch(trial, number, response)
         if doubt:
             break
         _record_parcel(trial, number, response.shipped.get(number), paid=number in paid)
@@ -76,9 +77,10 @@ def leave_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
 
 
 def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
+    """Note the keys of the parcel calls that stay unrecorded, and the parcels that the evidence shows to have left."""
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
-    paid = {call.job.part for call, _ in _captures(draft)}
+    paid = {call.job.part for call, _ in _lost_captures(draft)}
     draft.unrecorded = [call.key for call in calls]
     leaving = set(response.picking) - draft.view.fulfillments.keys()  # with unknown contents, so staff must report them
     draft.shipped = sorted({*paid, *scanned, *response.shipped, *leaving})
@@ -89,7 +91,7 @@ def record_charged_surplus(draft: Draft) -> Draft:
 
     Otherwise a worker would refund that capture, or ship the units again.
     """
-    for call, amount in _captures(draft):
+    for call, amount in _lost_captures(draft):
         number = call.job.part
         parcel = draft.view.fulfillments.get(call.job.part)
         may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled
@@ -113,7 +115,7 @@ def record_charged_surplus(draft: Draft) -> Draft:
     return draft
 
 
-def plan_for_a_report(view: OrderView, context: Context) -> Changes:
+def create_parcels_to_report(view: OrderView, context: Context) -> Changes:
     """Create the parcels of an order that may have shipped, so that staff can report them while it is on hold.
 
     The hold of an earlier check would prevent the plan, so this releases it. The caller must place it again.
@@ -145,8 +147,8 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     return ((fulfillment_stream(view.order_id, number), (handed_over,)), *on_stocks(context, deductions))
 
 
-def question_later_count(view: OrderView, number: int, context: Context) -> Changes:
-    """Ask for a new count if the parcel's units may have been missing from one, so that they are deducted twice."""
+def request_recount(view: OrderView, number: int, context: Context) -> Changes:
+    """Ask for a new count if one since the backup may have missed the parcel's units, which are then deducted twice."""
     parcel = view.fulfillments[number]
     since = context.restore.since if context.restore else view.placed.placed_at  # a command has no restore
     is_asked = any(check.cause == "deduction" for check in parcel.checks)
@@ -162,14 +164,14 @@ def question_later_count(view: OrderView, number: int, context: Context) -> Chan
 
 
 def with_count_check(view: OrderView, number: int, report: Changes, context: Context) -> Changes:
-    """Add `question_later_count` to an operator's report of a shipment that a restore may have lost."""
+    """Add `request_recount` to an operator's report of a shipment that a restore may have lost."""
     may_be_lost = HoldReason.RECOVERY in view.order.holds or unrecorded_parcels(view)
     if view.fulfillments[number].has_left() or not may_be_lost:
         return report
-    return report + question_later_count(after(view, report), number, context)
+    return report + request_recount(after(view, report), number, context)
 
 
-def _plan(draft: Draft, number: int) -> str:  # noqa: PLR0911 - one case per reason
+def _ensure_parcel_exists(draft: Draft, number: int) -> str:  # noqa: PLR0911 - one case per reason
     """Allocate stock if the parcel does not exist. Return why that does not produce the lost parcel, or ""."""
     order = draft.view.order
     parcel = draft.view.fulfillments.get(number)
@@ -190,7 +192,7 @@ def _plan(draft: Draft, number: int) -> str:  # noqa: PLR0911 - one case per rea
     return ""
 
 
-def _other_warehouse(draft: Draft, number: int, response: outside.LostCalls) -> str:
+def _warehouse_mismatch(draft: Draft, number: int, response: outside.LostCalls) -> str:
     """Return a doubt if the parcel is now planned for another service than the one that received it, or ""."""
     names = response.picked_by.get(number, ())
     if not names or draft.view.fulfillments[number].service_name() in names:
@@ -210,13 +212,13 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
     elif parcel.open and (paid or any(draft.of_step(step, number) for step in _CONCLUDE)):
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
     while call := _next_call(draft, number):
-        draft.apply(((fulfillment_stream(draft.view.order_id, number), (_started(draft, call),)),))
+        draft.apply(((fulfillment_stream(draft.view.order_id, number), (_start_event(draft, call),)),))
         _conclude(draft, call)
     parcel = draft.view.fulfillments[number]
     if (paid or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
         draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
     if draft.view.fulfillments[number].handed_over:
-        draft.apply(question_later_count(draft.view, number, draft.context))
+        draft.apply(request_recount(draft.view, number, draft.context))
 
 
 def _next_call(draft: Draft, number: int) -> Call | None:
@@ -238,7 +240,7 @@ def _next_call(draft: Draft, number: int) -> Call | None:
     return draft.take(Step.PICK, number) or draft.take(Step.HAND_OVER, number)
 
 
-def _started(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
+def _start_event(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:
     key = call.key
     ordinal = call.job.ordinal
     now = draft.context.now
@@ -262,7 +264,7 @@ def _conclude(draft: Draft, call: Call) -> None:
     draft.apply_without_holds(_CONCLUDE[call.job.step](draft.view, call.job, call.answer, draft.context).changes)
 
 
-def _captures(draft: Draft) -> list[tuple[Call, Money]]:
+def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
     calls = draft.of_step(Step.CAPTURE)
     return [(call, call.answer.amount) for call in calls if isinstance(call.answer, outside.PaymentCaptured)]
 
@@ -295,7 +297,7 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
 def _match_captures(draft: Draft) -> tuple[list[int], list[tuple[Call, Money]]]:
     """Return the parcels whose value equals their capture, in a possible order of capture, and the other captures."""
     matched: list[int] = []
-    captures = _captures(draft)
+    captures = _lost_captures(draft)
     while True:
         for call, amount in captures:
             if amount == parcel_value(draft.view, call.job.part, after=matched):
@@ -324,11 +326,12 @@ def _shipped_after_a_change(before: Draft, view: OrderView) -> Iterator[int]:
 
 
 def _captured_without_key(draft: Draft, response: outside.LostCalls) -> int:
+    """Return what the provider has captured beyond the recorded captures and the lost ones whose keys it reports."""
     payment = draft.view.payment
     at_provider = sum(
         state.captured.amount - payment.captured_on(reference) for reference, state in response.states.items()
     )
-    return max(0, at_provider - sum(amount.amount for _, amount in _captures(draft)))
+    return max(0, at_provider - sum(amount.amount for _, amount in _lost_captures(draft)))
 
 
 def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:

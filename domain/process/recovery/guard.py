@@ -1,4 +1,4 @@
-"""Keep an order's jobs from repeating a lost call: they wait for the recovery check and then use its result."""
+"""After a database restore, make jobs wait for the recovery check, so that none repeats a call that was lost."""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -25,7 +25,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
-from orderwright.domain.process.recovery.goods import plan_for_a_report, question_later_count, record_shipment
+from orderwright.domain.process.recovery.goods import create_parcels_to_report, record_shipment, request_recount
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.stock.allocation import stock_to_allocate
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
@@ -84,11 +84,11 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
         has_lost_number = key.part in view.process.recovery.shipped
         return StepResult(changes=_plan_again(view, key.part, context)) if has_lost_number else None
     if not have_all_goods_left(view):
-        plan = plan_for_a_report(view, context)
+        plan = create_parcels_to_report(view, context)
         note = "goods have shipped after the backup, and the providers do not show which"
         hold = PlaceHold(reason=HoldReason.RECOVERY, note=note, by="recovery", at=context.now)
         return StepResult(changes=plan + on_order(after(view, plan), hold))
-    if check := question_later_count(view, key.part, context):
+    if check := request_recount(view, key.part, context):
         return StepResult(changes=check)
     series = f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}"
     lost = view.process.recovery.unrecorded

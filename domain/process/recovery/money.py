@@ -1,4 +1,4 @@
-"""Record an order's lost authorizations, captures, voids and refunds.
+"""Record the authorizations, captures, voids and refunds whose events a database restore removed ("lost" calls).
 
 Money that moved is always recorded. A capture that matches no shipped parcel, and a refund that was not approved in the
 backup, count as made at the provider. The order then neither collects nor returns that money a second time.
@@ -85,6 +85,7 @@ def record_payments(draft: Draft) -> None:
 
 
 def _record_authorization(draft: Draft, call: Call) -> None:
+    """Record a lost authorization, with the risk approval and the end of the earlier authorization that it implies."""
     view = draft.view
     now = draft.context.now
     answer = call.answer
@@ -174,6 +175,7 @@ def _record_capture(draft: Draft, call: Call) -> None:
 
 
 def _record_void(draft: Draft, call: Call) -> None:
+    """Record a lost void if it released money, and otherwise only reserve its key."""
     now = draft.context.now
     if draft.view.payment.remainder() <= 0 or not isinstance(call.answer, outside.PaymentVoided):
         _reserve(draft, call)

@@ -1,4 +1,4 @@
-"""Build the request of the recovery check from the idempotency keys that the order has used."""
+"""After a database restore, build the request that asks the providers for the calls that the order's events lack."""
 
 import re
 from collections.abc import Iterable, Iterator

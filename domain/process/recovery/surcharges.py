@@ -1,4 +1,4 @@
-"""Record the lost payments of order edits.
+"""Record the second payments of order edits whose events a database restore removed ("lost" edits).
 
 A provider knows an edit's payment, but not which goods the edit changed. An edit that the backup lacks is therefore
 recorded as refused, so that no later edit gets its number and its idempotency keys. Its money counts toward the order.
@@ -55,12 +55,12 @@ def record_surcharges(draft: Draft) -> None:
             captured = next((c.amount for c in captures if isinstance(c, outside.PaymentCaptured)), answer.amount)
             answer = replace(answer, amount=surcharge.amount if surcharge else captured)
         if surcharge is None or surcharge.open_key != call.key:
-            draft.apply(((payment_stream(draft.view.order_id), _started(draft, call, answer)),))
+            draft.apply(((payment_stream(draft.view.order_id), _start_events(draft, call, answer)),))
         job = JobKey(draft.view.order_id, Step.SURCHARGE, number, draft.view.payment.surcharges[number].calls)
         draft.apply(conclude_surcharge(draft.view, job, answer, draft.context).changes)
 
 
-def _started(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments.PaymentEvent, ...]:
+def _start_events(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments.PaymentEvent, ...]:
     """Return the events that start the call, including an authorization that the gateway no longer reports."""
     view = draft.view
     number = call.job.part

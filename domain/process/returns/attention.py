@@ -37,17 +37,17 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             credit -= value
             continue
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
-            action = f"Return {blocking[-1]} includes its goods. Cancel that return, then return to this item."
+            advice = f"Return {blocking[-1]} includes its goods. Cancel that return, then return to this item."
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
-            action, actions = compensation_advice.for_parcel(view, number, units)
+            advice, actions = compensation_advice.for_parcel(view, number, units)
         dismiss = dismiss_action(view, f"parcel-{number}")
         yield Item(
             kind=Kind.UNDELIVERED,
             key=f"parcel-{number}",
             tag=f"parcel {number} {parcel.undelivered}",
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
-            action=action,
+            action=advice,
             actions=actions if dismiss in actions else (*actions, dismiss),
             amount=view.money(value),
         )
@@ -81,13 +81,13 @@ def return_items(view: OrderView) -> Iterator[Item]:
             )
         elif item.status is ReturnStatus.RECEIVED:
             arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
-            action, actions = compensation_advice.for_return(view, number)
+            advice, actions = compensation_advice.for_return(view, number)
             yield Item(
                 kind=Kind.RETURN,
                 key=f"return-{number}-received",
                 tag=f"return {number} not settled",
                 problem=f"Return {number} is not settled, and {arrived} have arrived",
-                action=action,
+                action=advice,
                 actions=actions,
             )
 

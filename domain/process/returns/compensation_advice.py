@@ -107,8 +107,8 @@ def for_return(view: OrderView, number: int) -> Advice:
     refund = replace(close, name=ActionName.REFUND_RETURN)
     exchange = replace(close, name=ActionName.EXCHANGE_RETURN)
     words = f"{'Refund' if view.is_erased else 'Refund or exchange'} the units once you expect no more."
-    action, actions = _refund_or_replace(view, words, item.to_settle(), refund, exchange, close=close)
-    return action, actions if close in actions else (*actions, close)
+    advice, actions = _refund_or_replace(view, words, item.to_settle(), refund, exchange, close=close)
+    return advice, actions if close in actions else (*actions, close)
 
 
 def _refund_or_replace(  # noqa: PLR0911 - one case per state

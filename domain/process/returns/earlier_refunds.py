@@ -15,7 +15,7 @@ from orderwright.domain.values import by_line
 
 
 def refunded_by_line(view: OrderView) -> Counter[int]:
-    """Return the quantities that operators refunded directly, by line number."""
+    """Return the quantities, by line number, that were refunded outside a return and that no return has deducted."""
     credited = by_line(units for credit in view.returns.credits for units in credit.units)
     deducted = by_line(units for settled in view.returns.settlements() for units in settled.already_refunded)
     return refunded_units(view) - credited - deducted

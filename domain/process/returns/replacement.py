@@ -38,7 +38,7 @@ class Replacement(Struct, frozen=True, kw_only=True):
 
 
 def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
-    """Return the first events of the order that replaces the settled units of `view`."""
+    """Return the first events of the order that replaces the settled units of `view`. The customer paid for `paid`."""
     original = view.placed
     quantities = by_line(settled.units)
     order_id = new.view.order_id

@@ -37,19 +37,19 @@ def surplus_items(view: OrderView) -> Iterator[Item]:
         parcel = view.fulfillments[number]
         if parcel.undelivered == "lost":
             continue
-        action = "Take the goods back with a return."
+        advice = "Take the goods back with a return."
         actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
         if any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments):
-            action += " Do not charge for them before you have resolved the units that did not ship."
+            advice += " Do not charge for them before you have resolved the units that did not ship."
         elif number in cancelled_surplus(view):
             collect = (
                 "Record a payment made elsewhere, write the goods off" if view.is_erased else "Charge for the goods"
             )
-            action = f"{collect}, or take them back with a return."
+            advice = f"{collect}, or take them back with a return."
             actions = [*(way for way in collect_actions(view) if _can_collect_surplus(view, way)), *actions]
         key = goods_checks.unbilled_key(view, number)
         if not subtract_units(units, goods_checks.added_units(parcel)):
-            action += " They were added late, so if the parcel lacked them, dismiss this item instead."
+            advice += " They were added late, so if the parcel lacked them, dismiss this item instead."
             actions.append(
                 replace(dismiss_action(view, key), parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS)
             )
@@ -59,7 +59,7 @@ def surplus_items(view: OrderView) -> Iterator[Item]:
             key=key,
             tag=f"shipped {cause}",
             problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
-            action=f"{action} If you counted the order's unpaid SKUs while they were packed, count them again.",
+            action=f"{advice} If you counted the order's unpaid SKUs while they were packed, count them again.",
             actions=(*actions, dismiss_action(view, key), *_surplus_recounts(view)),
         )
 

@@ -14,38 +14,38 @@ def change_items(view: OrderView) -> Iterator[Item]:
     changes = [event.change for event in view.process.shop_changes if event.needs_review]
     for number, change in enumerate(changes, 1):
         key = f"shop-{number}"
-        action = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
+        advice = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
         actions = [dismiss_action(view, key)]
         if not _can_stop(view):
             if not has_shipped(view):
                 return
-            action = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
+            advice = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
         elif change in {ShopChange.CANCELLED, ShopChange.REFUNDED, ShopChange.FULFILLED}:
-            action = "Cancel it here too. To ship it anyway, release its hold and dismiss this item."
+            advice = "Cancel it here too. To ship it anyway, release its hold and dismiss this item."
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
         yield Item(
             kind=Kind.SHOP_CHANGE,
             key=key,
             tag=f"{change.label} in the shop",
             problem=f"The order was {change.label} in the shop after its import",
-            action=action,
+            action=advice,
             actions=tuple(actions),
         )
 
 
 def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
-        action = "Compare the order with the shop, correct either side, then dismiss this item."
+        advice = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
         if conflict.hold and _can_stop(view) and conflict.is_shipped:
-            action = (
+            advice = (
                 "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
                 f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
         elif conflict.hold and _can_stop(view):
-            action = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
+            advice = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
             actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
         problem = conflict.description[0].upper() + conflict.description[1:]
@@ -54,7 +54,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
             key=key,
             tag="differs from the shop",
             problem=problem,
-            action=action,
+            action=advice,
             actions=tuple(actions),
         )
 

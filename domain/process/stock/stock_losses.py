@@ -103,7 +103,7 @@ def parcel_missed_by_count(
     return None
 
 
-def question_count(view: OrderView, number: int, sku: str, loss: Adjust, context: Context) -> Changes:
+def request_count_check(view: OrderView, number: int, sku: str, loss: Adjust, context: Context) -> Changes:
     """Ask a person whether the write-off came from a count that missed packed parcels, unless that is asked already."""
     if any(units.sku == sku for units in questioned_units(view, number, "count")):
         return ()
