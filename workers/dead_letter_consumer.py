@@ -58,7 +58,6 @@ class DeadLetterConsumer:
         self._cleanup_interval_s = cleanup_interval_s
         self._check_signature = check_signature
         self._stop = threading.Event()
-        self.stored_count = 0
         self._heartbeat = heartbeat or NullHeartbeat()
         self._backoff = Backoff(max_s=1.0)  # shared by all messages, since each is requeued after one attempt
 
@@ -99,7 +98,6 @@ class DeadLetterConsumer:
             return
         reach("after_bury_before_ack")
         inbound.ack()
-        self.stored_count += 1
         log.warning(
             "dead letter stored", letter=dead_letter_id, queue=message.origin, size=message.size, reason=message.reason
         )

@@ -26,21 +26,6 @@ SYSTEM_ACTORS = ("risk", "timer", "payment", "carrier", "backorder")
 EVENTS_WITH_NOTES = tuple(sorted(name for name, event in EVENT_TYPES.items() if "note" in event.__struct_fields__))
 
 
-class StoredEvent(Protocol):
-    """A serialized event row."""
-
-    @property
-    def position(self) -> int: ...
-    @property
-    def stream(self) -> str: ...
-    @property
-    def type(self) -> str: ...
-    @property
-    def schema(self) -> int: ...
-    @property
-    def data(self) -> str: ...
-
-
 class PlaintextEvents(Protocol):
     """Finds and replaces events that contain unencrypted personal data."""
 
