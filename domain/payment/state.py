@@ -127,15 +127,15 @@ class Refund(Struct, frozen=True, kw_only=True):
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
     """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any.
 
-    `appeals` counts how often it was reopened after a decision. `unsettled` lists the numbers of Orderwright's own
-    refunds that no operator had settled when it was lost. If one of them fails, the dispute has paid it instead.
+    `appeals` counts how often it was reopened after a decision. `unsettled` holds the refund number and fulfillment ID
+    of each refund share that no operator had settled when it was lost. If such a share fails, the dispute has paid it.
     """
 
     amount: Money
     lost: bool | None = None
     refund: str = ""
     appeals: int = 0
-    unsettled: frozenset[int] = frozenset()
+    unsettled: frozenset[tuple[int, str]] = frozenset()
 
 
 class FraudAlert(Struct, frozen=True, kw_only=True, gc=False):
@@ -276,21 +276,26 @@ class Payment(Struct, frozen=True, kw_only=True):
         With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
         """
         states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
-        owed = Counter[int]()
-        for number, _, share in self.shares():
+        owed = {}
+        for number, parcel, share in self.shares():
             if share.state in states and share.amount.currency == currency:
-                owed[number] += share.amount.amount
-        payouts = [
-            (refund.amount, refund.unsent) for refund in self.external_refunds.values() if refund.failed == failed
-        ]
+                owed[number, parcel] = share.amount.amount
+        of_disputes = {dispute.refund for dispute in self.disputes_with_failed_refund()}  # these count as paid
+        payouts = []
+        for reference, refund in self.external_refunds.items():
+            is_unpaid = refund.failed and reference not in of_disputes
+            if is_unpaid == failed:
+                shares = [(number, parcel) for number, parcel in owed if number in refund.unsent]
+                payouts.append((refund.amount, shares))
         if not failed:
             lost = [dispute for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
-            payouts += [(dispute.amount, tuple(sorted(dispute.unsettled))) for dispute in lost]
+            payouts += [(dispute.amount, sorted(dispute.unsettled & owed.keys())) for dispute in lost]
         replaced = Counter[int]()
-        for amount, numbers in payouts:  # each payout covers the refunds that it may have replaced, oldest first
+        for amount, shares in payouts:  # each payout covers the shares that it may have replaced, oldest first
             left = amount.amount if amount.currency == currency else 0
-            for number in numbers:
-                part = min(left, owed[number] - replaced[number])
+            for number, parcel in shares:
+                part = min(left, owed[number, parcel])
+                owed[number, parcel] -= part
                 replaced[number] += part
                 left -= part
         return replaced
@@ -721,7 +726,7 @@ def _apply_dispute_decided(payment: Payment, event: events.DisputeDecided) -> Pa
     dispute = payment.disputes[event.reference]
     unsettled = dispute.unsettled
     if event.lost:
-        unsettled |= {number for number, _, share in payment.shares() if share.state != "elsewhere"}
+        unsettled |= {(number, parcel) for number, parcel, share in payment.shares() if share.state != "elsewhere"}
     decided = replace(dispute, lost=event.lost, refund=event.refund, unsettled=unsettled)
     return replace(payment, disputes={**payment.disputes, event.reference: decided})
 

@@ -21,13 +21,17 @@ def money_owed(view: OrderView) -> list[Item]:
     """Return the amounts that the shop owes and that an operator must pay manually."""
     items = list(_failed_refunds(view))
 
+    # After a cancellation, the money of a failed external refund counts as overpaid. Staff may have paid it already.
+    failed = max(0, failed_external_refunds(view))
+    already_paid = max(0, view.process.settled.get("external_refund", 0) - failed)
+
     cause = "to the customer, who paid more than the goods cost"
     action = "Refund that amount, or pay it another way and record it as settled."
-    items += _debt(view, "overpayment", balance(view).overpaid, cause, action)
+    items += _debt(view, "overpayment", balance(view).overpaid - already_paid, cause, action)
 
     cause = "to the customer: a refund made at the provider failed"
     action = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
-    items += _debt(view, "external_refund", failed_external_refunds(view), cause, action)
+    items += _debt(view, "external_refund", failed, cause, action)
 
     payers = "the customer" if view.process.shop.last_read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)

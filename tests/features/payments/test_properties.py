@@ -48,6 +48,22 @@ REGRESSIONS = {
     "a single capture releases the money for a parcel on the pick list": (
         "digital: submit; wait 130; new_payment stored; wait 10050"
     ),
+    "a clerk pays a failed refund of an edit's payment, and cancels the order": (
+        ": submit; edit add manual; race 11 stripe_refund; wait 15000; lag settle_refund failed; clerk 2"
+    ),
+    "a clerk pays a failed refund of the whole order, and cancels the order": (
+        "automatic: lag submit; stripe_refund; race 1 settle_refund failed; clerk 3"
+    ),
+    "the refund of a prevented dispute fails after it has replaced our own refund": (
+        ": submit; edit remove_last automatic saved; lag review; poll; lag release; dispute; race 5 prevent listed; "
+        "ship; capture; clerk 0; settle_refund failed"
+    ),
+    "a dispute is lost after a clerk has paid one share of a refund and Stripe has paid the other": (
+        "automatic: submit; edit upgrade automatic; prevent unlisted 800; clerk 3; dispute"
+    ),
+    "an edit is charged after the customer has replaced a refunded payment": (
+        "automatic: stripe_refund 500; submit; edit add stored session; stripe_refund; new_payment automatic; clerk 2"
+    ),
 }
 
 
@@ -236,3 +252,19 @@ def test_a_failed_refund_of_a_prevented_dispute_is_checked_and_not_paid_again(po
 def test_a_failed_refund_at_stripe_is_owed_whenever_it_is_noticed(poll):
     scenario = run(f"manual: submit; ship; stripe_refund 500; {poll}; settle_refund failed")
     assert [item.key for item in order_problems.order_items(scenario.view)] == ["external_refund-500"]
+
+
+@pytest.mark.parametrize("amount", [500, 4999])
+def test_a_failed_refund_at_stripe_that_a_clerk_has_paid_is_not_owed_again_after_a_cancellation(amount):
+    scenario = run(f"automatic: submit; stripe_refund {amount}; poll; settle_refund failed; clerk; cancel")
+    refunded = sum(refund["amount"] for refund in scenario.account.all("refund") if refund["status"] != "failed")
+    assert scenario.oracle.repaid == {"external_refund": amount}
+    assert refunded == 4999 - amount
+    assert not order_problems.order_items(scenario.view)
+
+
+def test_a_prevented_dispute_still_replaces_a_rejected_refund_after_its_own_refund_fails():
+    scenario = run("manual: submit; ship; prevent listed; refund 500; poll; settle_refund failed")
+    items = {item.key: item for item in order_problems.order_items(scenario.view)}
+    assert items["refund-1"].amount.amount == 0
+    assert "dispute-1-refund" in items

@@ -38,6 +38,7 @@ class Oracle:
         self.resolutions = {}  # the ID of each resolved dispute that Stripe also lists as a refund, by refund ID
         self.approved_refunds = self.written_off = 0
         self.returned = 0  # refunds of a wrong amount before the order had a valid payment, which may be charged again
+        self.paid_again = 0  # replacement payments that the customer's own checkout captured
         self.known_captures = Counter()
         self.outside = 0  # paid by gift card, or collected by the shop for an applied edit
         self.surcharges = 0  # what the customer has approved for edits
@@ -85,6 +86,10 @@ class Oracle:
         """Check a capture that the product has just made. Captures that it could not know of are not its fault."""
         self.known_captures[intent_id] = self.captures()[intent_id]
         charged = self.known_captures.total() - self.returned
+        if self.known_captures[intent_id] <= self.surcharges:
+            # A payment that only replaces money that the customer got back leaves the price of an edit unpaid.
+            got_back = sum(item["amount"] for item in self._refunds() + self._disputes()) - self.returned
+            charged -= min(self.paid_again, max(0, got_back))
         approved = self.total + self.surcharges
         assert charged <= approved, f"overcharge: {charged} captured, but the customer approved {approved}"
 

@@ -270,6 +270,7 @@ class Scenario:
         self.bindings.add(token)
         if kind != "stored":
             self.account.post(f"payment_intents/{token}/confirm", {"payment_method": CARDS["good"]})
+            self.oracle.paid_again += self.oracle.captures()[token]
 
     def clerk(self, seed=0):
         """Follow the needs-attention list. With a seed, take any of the alternatives that an item offers."""
