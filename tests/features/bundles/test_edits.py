@@ -56,3 +56,11 @@ def test_only_a_whole_bundle_can_be_removed(shop):
         shop.do(c.EditOrder("o1", remove={1: 3}))
     shop.do(c.EditOrder("o1", remove={1: 1}))
     assert (shop.parcels(), captured(shop)) == ([("north", {2: 1, 3: 2})], 5000 + SHIPPING)
+
+
+def test_an_added_bundle_counts_as_one_line_toward_the_limit_as_in_earlier_releases(shop, monkeypatch):
+    monkeypatch.setattr("orderwright.application.orders.edit_order.MAX_LINES", 2)
+    shop.fill(cup=3, pot=1)
+    shop.order(CUP)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="set", quantity=1, amount=5000)], payment="tok_second"))
+    assert (len(shop.view("o1").placed.lines), captured(shop)) == (3, 6200 + SHIPPING)
