@@ -9,6 +9,7 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
+from orderwright.application.payments.money_effects import money_or_none
 from orderwright.application.payments.payment_tokens import stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_label, parse_text
@@ -120,7 +121,7 @@ class EditOrder(OrderCommand):
         before = value_remaining(view).amount
         value = value_remaining(edited).amount
         refunded_earlier = to_refund(view, before) if view.order.cancelled or view.order.edits else 0
-        refunded = _money(view, to_refund(view, value) - refunded_earlier)
+        refunded = money_or_none(view, to_refund(view, value) - refunded_earlier)
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -134,12 +135,12 @@ class EditOrder(OrderCommand):
                 for line in edit.ordered_lines()
             ),
             total=applied.total,
-            surcharge=_money(view, edit.due if edit.token else 0),
-            settled=_money(view, edit.due if edit.paid_by else 0),
-            released=_money(view, to_release(view, value) - to_release(view, before)),
+            surcharge=money_or_none(view, edit.due if edit.token else 0),
+            settled=money_or_none(view, edit.due if edit.paid_by else 0),
+            released=money_or_none(view, to_release(view, value) - to_release(view, before)),
             refunded=refunded,
             refund_condition="after the rest has shipped" if refunded else "",
-            owed=_money(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
+            owed=money_or_none(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),
             revision=edits.revision(view),
@@ -288,7 +289,3 @@ def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
     first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
     second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
     return same_fields and first_lines == second_lines
-
-
-def _money(view: OrderView, amount: int) -> Money | None:
-    return view.money(amount) if amount > 0 else None

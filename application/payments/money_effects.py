@@ -25,12 +25,12 @@ def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
     if not accepted and not change.find(HandedOver):
         return Effect()
     paid = funding(view, shipped)
-    prepaid = _money(view, paid.prepaid)
-    unpaid = _money(view, paid.unpaid)
+    prepaid = money_or_none(view, paid.prepaid)
+    unpaid = money_or_none(view, paid.unpaid)
     if capture_awaits_last_parcel(change.after):
-        return Effect(deferred=_money(view, paid.charged), prepaid=prepaid, unpaid=unpaid)
+        return Effect(deferred=money_or_none(view, paid.charged), prepaid=prepaid, unpaid=unpaid)
     captured = to_charge(view, shipped) if capture_awaits_last_parcel(view) else paid.charged
-    return Effect(captured=_money(view, captured), prepaid=prepaid, unpaid=unpaid)
+    return Effect(captured=money_or_none(view, captured), prepaid=prepaid, unpaid=unpaid)
 
 
 def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> Effect:
@@ -42,7 +42,7 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     if view.order.cancelled or view.order.cancelling_units:
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
-    refund = _money(view, refunded)
+    refund = money_or_none(view, refunded)
     if is_final:
         released += sum(item.amount.amount for item in view.payment.unused if item.amount.currency == before.currency)
         refund = refund or next((due for due in refunds_due(view) if due.currency != before.currency), None)
@@ -52,9 +52,9 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     return Effect(
         refunded=refund,
         refund_condition=condition if refund else "",
-        released=_money(view, released),
-        reduced=_money(view, to_charge(view, before.amount) - to_charge(view, value) - released),
-        captured=_money(view, to_charge(view, value)) if is_final and capture_awaits_last_parcel(view) else None,
+        released=money_or_none(view, released),
+        reduced=money_or_none(view, to_charge(view, before.amount) - to_charge(view, value) - released),
+        captured=money_or_none(view, to_charge(view, value)) if is_final and capture_awaits_last_parcel(view) else None,
     )
 
 
@@ -68,12 +68,12 @@ def of_release(change: Transition) -> Effect:
     if not (paid.unpaid or disputed or released & {HoldReason.AWAITING_PAYMENT, HoldReason.PAYMENT_REVIEW}):
         return Effect()
     return Effect(
-        charged=_money(view, to_charge(view, value)),
-        prepaid=_money(view, paid.prepaid),
-        unpaid=_money(view, paid.unpaid),
-        disputed=_money(view, disputed),
+        charged=money_or_none(view, to_charge(view, value)),
+        prepaid=money_or_none(view, paid.prepaid),
+        unpaid=money_or_none(view, paid.unpaid),
+        disputed=money_or_none(view, disputed),
     )
 
 
-def _money(view: OrderView, amount: int) -> Money | None:
+def money_or_none(view: OrderView, amount: int) -> Money | None:
     return view.money(amount) if amount > 0 else None

@@ -33,7 +33,7 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
     words = "Refund it." if view.is_erased else "Refund or reship it."
     is_paid = not quantities - refundable_units(view)
-    may_be_refunded = view.returns.link or _earlier_amount(view) or earlier_refunds.refunded_in_shop(view)
+    may_be_refunded = view.returns.link or earlier_refunds.unitemized(view) or earlier_refunds.refunded_in_shop(view)
     if is_paid and not may_be_refunded:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
@@ -87,7 +87,7 @@ def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advic
     if wait := wait_for_payment(view):
         return f"{words} {wait[0]}", instead(show)
     is_captured = _is_captured(view, by_line(refund.units))
-    if _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
+    if earlier_refunds.unitemized(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
         if not is_captured:
             return f"{words} First check that the earlier refund was not for these units.", instead(show)
         return f"{words} {_DEDUCT}", instead(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
@@ -125,7 +125,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         for action in (refund, resend)
     ]
     show = Action(ActionName.SHOW_ORDER, view.order_id)
-    has_earlier_refund = _earlier_amount(view) or earlier_refunds.refunded_by_line(view) & quantities
+    has_earlier_refund = earlier_refunds.unitemized(view) or earlier_refunds.refunded_by_line(view) & quantities
     if not _is_captured(view, quantities):
         if has_earlier_refund or earlier_refunds.refunded_in_shop(view):
             resend = in_full[1]
@@ -147,7 +147,3 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
 def _is_captured(view: OrderView, quantities: Counter[int]) -> bool:
     """Return whether the gateway has captured these units. A replacement order does not show the original's payment."""
     return bool(view.returns.link) or not quantities - refundable_units(view) - earlier_refunds.refunded_by_line(view)
-
-
-def _earlier_amount(view: OrderView) -> int:
-    return earlier_refunds.refunded_by_amount(view) + earlier_refunds.refunded_at_provider(view)

@@ -38,6 +38,11 @@ def refunded_at_provider(view: OrderView) -> int:
     return max(0, unexplained_external_refunds(view, value.currency) - max(0, excess))
 
 
+def unitemized(view: OrderView) -> int:
+    """Return all minor units that the customer got back without a record of the goods that they were for."""
+    return refunded_by_amount(view) + refunded_at_provider(view)
+
+
 def refunded_in_shop(view: OrderView) -> ShopChange | None:
     """Return the latest imported change that suggests a refund in the shop. Its amount is not known."""
     for event in reversed(view.process.shop_changes):

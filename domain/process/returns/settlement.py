@@ -25,6 +25,7 @@ from orderwright.domain.process.returns.earlier_refunds import (
     refunded_by_amount,
     refunded_by_line,
     refunded_in_shop,
+    unitemized,
 )
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
@@ -85,7 +86,7 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     """Return whether there are earlier refunds that would have reduced this compensation."""
     if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
         return False
-    return bool(refunded_by_line(view) & by_line(settled.units) or paid.placed.round_down(_earlier_amount(paid)))
+    return bool(refunded_by_line(view) & by_line(settled.units) or paid.placed.round_down(unitemized(paid)))
 
 
 def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
@@ -110,7 +111,7 @@ def _covered_by_earlier_refunds(
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
     units = refunded_by_line(view) & quantities
-    amount = _earlier_amount(paid)
+    amount = unitemized(paid)
     in_shop = refunded_in_shop(paid)
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
@@ -134,10 +135,6 @@ def _covered_by_earlier_refunds(
     return units if choice is EarlierRefunds.DEDUCT else Counter()
 
 
-def _earlier_amount(paid: OrderView) -> int:
-    return refunded_by_amount(paid) + refunded_at_provider(paid)
-
-
 def _uncompensated(view: OrderView) -> Counter[int]:
     return shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
 
@@ -156,7 +153,7 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
-    amount = _earlier_amount(paid)
+    amount = unitemized(paid)
     fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
     not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
     if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
