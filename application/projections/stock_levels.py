@@ -19,7 +19,7 @@ DeliveryKey = tuple[str, str, str]
 class StockLevel:
     """A stock level row. Fields are in column order, without the generated column.
 
-    `count_requested_at` and `count_requested_for` are the time and the transfers of an open stock check.
+    `count_requested_at` and `count_requested_for` are the time and the transfer of an open `StockCountRequested`.
     """
 
     warehouse: str
@@ -124,8 +124,7 @@ def _apply_count_request(level: StockLevel, envelope: EventEnvelope) -> None:
     match envelope.event:
         case stock.StockCountRequested(delivery=delivery, at=at):
             level.count_requested_at = at
-            earlier = level.count_requested_for.split(" and ") if level.count_requested_for else []
-            level.count_requested_for = " and ".join(dict.fromkeys([*earlier, delivery]))
+            level.count_requested_for = delivery
         case stock.StockCounted(counted_at=at) if level.count_requested_at and at >= level.count_requested_at:
             level.count_requested_at = None
             level.count_requested_for = None

@@ -10,8 +10,5 @@ def test_a_transfer_with_a_surplus_is_listed_until_its_origin_is_counted(operato
     assert (item.order_id, item.problem) == (None, "The stock of p,t at north may be too high after transfer t1")
     assert item.problem in operator.run("attention list --kind stock_check").stdout
     assert (operator.runtime.queries.attention.counts(), operator.alerts()) == ({"stock_check": 1}, {"stock checks"})
-    operator.run("stock transfer north south p,t 2 --delivery t2")
-    operator.run("stock receive south p,t 3 --delivery t2")
-    assert operator.items()[0].problem.endswith("after transfer t1 and t2")
-    operator.run(item.command.replace("QUANTITY", "5"))
+    operator.run(item.command.replace("QUANTITY", "8"))
     assert operator.items() == []
