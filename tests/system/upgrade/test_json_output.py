@@ -2,6 +2,7 @@
 
 from tests.kit.program import Program, order_line
 from tests.kit.waiting import await_that
+from tests.system.upgrade.json_output import key_paths
 from tests.system.upgrade.releases import SECOND_RELEASE, checkout_release
 
 COMMANDS = (
@@ -9,12 +10,6 @@ COMMANDS = (
     *("dlq list", "dlq groups", "dlq show 1", "work list", "breakers list", "breakers history", "leases list"),
     *("projections status", "migrate status", "settings history", "config show", "doctor"),
 )
-
-
-def key_paths(value, path=""):
-    if isinstance(value, dict):
-        return {found for key, item in value.items() for found in (f"{path}.{key}", *key_paths(item, f"{path}.{key}"))}
-    return {found for item in value for found in key_paths(item, path)} if isinstance(value, list) else set()
 
 
 def query(program, command):

@@ -11,6 +11,7 @@ import pytest
 from tests.kit.program import Program, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
+from tests.system.upgrade.json_output import differences
 from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
 
 FOREIGN_ADDRESS = {
@@ -45,21 +46,6 @@ def cli_snapshot(program: Program) -> dict[str, Any]:
         order_id: {k: v for k, v in order.items() if k not in IGNORED_FIELDS} for order_id, order in orders.items()
     }
     return {"orders": details, "events": events, "list": program.call("orders", "list", "--json").json()}
-
-
-def differences(before: Any, after: Any, path: str = "") -> list[str]:
-    """List the values that are missing or changed. Added fields are allowed."""
-    if isinstance(before, dict) and isinstance(after, dict):
-        return [
-            difference
-            for name, value in before.items()
-            for difference in differences(value, after.get(name, "nothing"), f"{path}.{name}")
-        ]
-    if isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
-        return [
-            difference for n, value in enumerate(before) for difference in differences(value, after[n], f"{path}[{n}]")
-        ]
-    return [] if before == after else [f"{path} was {before!r} and is {after!r}"]
 
 
 def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str, str], tmp_path: Path) -> None:
