@@ -54,12 +54,24 @@ REGRESSIONS = {
     "a clerk pays a failed refund of the whole order, and cancels the order": (
         "automatic: lag submit; stripe_refund; race 1 settle_refund failed; clerk 3"
     ),
+    "a clerk pays a failed partial refund, and cancels the order": (
+        "automatic: submit; stripe_refund 500; race 1 settle_refund failed; clerk 1"
+    ),
+    "a clerk pays a failed partial refund, and cancels an edited order": (
+        ": lag submit; edit add stored; race 5 settle_refund failed; stripe_refund 500; clerk 3"
+    ),
+    "a clerk pays a failed refund of a subscription's payment, and cancels the order": (
+        "subscription: lag stripe_refund; submit; settle_refund failed; clerk 1"
+    ),
     "the refund of a prevented dispute fails after it has replaced our own refund": (
         ": submit; edit remove_last automatic saved; lag review; poll; lag release; dispute; race 5 prevent listed; "
         "ship; capture; clerk 0; settle_refund failed"
     ),
     "a dispute is lost after a clerk has paid one share of a refund and Stripe has paid the other": (
         "automatic: submit; edit upgrade automatic; prevent unlisted 800; clerk 3; dispute"
+    ),
+    "an edit's refunded payment is disputed after a clerk has paid the other share of the refund": (
+        "automatic: prevent listed 800; submit; race 18 capture; edit add manual; clerk 2; dispute"
     ),
     "an edit is charged after the customer has replaced a refunded payment": (
         "automatic: stripe_refund 500; submit; edit add stored session; stripe_refund; new_payment automatic; clerk 2"
