@@ -62,7 +62,7 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     return "; ".join(_label_problems(view)) if reason is HoldReason.SHIPPING_LABEL else ""
 
 
-def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - one case per reason
+def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, PLR0912 - one case per reason
     """Return the next step for an active hold."""
     holds = view.order.holds
     value = value_remaining(view).amount
@@ -104,6 +104,9 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911 - 
     unpaid = funding(view, value).unpaid
     if unpaid and cancel:
         advice = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
+        return advice, (*cancel, override)
+    if reason is HoldReason.HIGH_RISK_OF_FRAUD and view.payment.has_open_dispute():
+        advice = "Cancel the order, or wait until the dispute is decided. Release it only to ship regardless."
         return advice, (*cancel, override)
     advice = "Review the order, then release or cancel it." if cancel else "Review the order, then release it."
     if reason is HoldReason.PAYMENT_REVIEW:

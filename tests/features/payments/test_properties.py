@@ -73,6 +73,12 @@ REGRESSIONS = {
     "an edit's refunded payment is disputed after a clerk has paid the other share of the refund": (
         "automatic: prevent listed 800; submit; race 18 capture; edit add manual; clerk 2; dispute"
     ),
+    "the second payment is disputed after a clerk has paid the share of the first": (
+        "subscription: submit; edit upgrade automatic unpaid; pay_edit; dispute; decide lost; clerk 0; race 1 dispute"
+    ),
+    "a clerk works on an order with an open dispute and a released authorization": (
+        ": lag submit; race 2 capture 3500; clerk 0; void; dispute; clerk 1"
+    ),
     "an edit is charged after the customer has replaced a refunded payment": (
         "automatic: stripe_refund 500; submit; edit add stored session; stripe_refund; new_payment automatic; clerk 2"
     ),
