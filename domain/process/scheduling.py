@@ -39,7 +39,7 @@ from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import refunds_due
 from orderwright.domain.process.payments.capture_amounts import has_credit
-from orderwright.domain.process.payments.fraud_alerts import delays_capture
+from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.timing import (
     awaits_capture,
     capture_awaits_last_parcel,
@@ -178,7 +178,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in to_capture(view):
-        if capture_awaits_last_parcel(view) or delays_capture(view):
+        if capture_awaits_last_parcel(view) or capture_awaits_review(view):
             due = payment.last_call(policy.authorization_margin)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:

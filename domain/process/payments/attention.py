@@ -60,7 +60,7 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
         actions = [dismiss_action(view, key)]
         if alert.kind == "review":
             advice = "Decide the review at the payment provider."
-            if fraud_alerts.delays_capture(view):
+            if fraud_alerts.capture_awaits_review(view):
                 problem += "; the capture waits for it"
         elif wait_for_payment(view) or not refund_limit(view):
             advice = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."

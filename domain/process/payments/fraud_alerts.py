@@ -35,7 +35,7 @@ def hold_changes(
                 pass
 
 
-def delays_capture(view: OrderView) -> bool:
+def capture_awaits_review(view: OrderView) -> bool:
     """Return whether captures wait for a review. Releasing its hold ends the wait, but cancelling the order does not."""
     order = view.order
     if not _is_capture_in_review(view):

@@ -26,12 +26,12 @@ def money_owed(view: OrderView) -> list[Item]:
     already_paid = max(0, view.process.settled.get("external_refund", 0) - failed)
 
     cause = "to the customer, who paid more than the goods cost"
-    action = "Refund that amount, or pay it another way and record it as settled."
-    items += _debt(view, "overpayment", balance(view).overpaid - already_paid, cause, action)
+    advice = "Refund that amount, or pay it another way and record it as settled."
+    items += _debt(view, "overpayment", balance(view).overpaid - already_paid, cause, advice)
 
     cause = "to the customer: a refund made at the provider failed"
-    action = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
-    items += _debt(view, "external_refund", failed, cause, action)
+    advice = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
+    items += _debt(view, "external_refund", failed, cause, advice)
 
     payers = "the customer" if view.process.shop.last_read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
@@ -61,7 +61,7 @@ def _outside_advice(view: OrderView) -> str:
     return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
 
 
-def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
+def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> Iterator[Item]:
     """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
     amount = view.money(total - view.process.settled.get(debt, 0))
     if amount.amount <= 0:
@@ -77,13 +77,13 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
         actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
     wait = wait_for_payment(view)
     if wait and debt != "outside":
-        action, actions = wait
+        advice, actions = wait
     yield Item(
         kind=Kind.MONEY_OWED,
         key=key,
         tag=f"{format_money(amount)} owed",
         problem=f"{format_money(amount)} is owed {cause}",
-        action=action,
+        action=advice,
         actions=actions,
         amount=amount,
         debt=debt,
@@ -118,13 +118,13 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             )
             cause += f", but {format_money(unpaid - amount)} of it was {how}"
         settle = Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount)
-        action, actions = _failed_refund_advice(view, settle, number, is_replaced=replaced > 0)
+        advice, actions = _failed_refund_advice(view, settle, number, is_replaced=replaced > 0)
         yield Item(
             kind=Kind.MONEY_OWED,
             key=settle.item,
             tag=f"{format_money(amount)} owed" if amount.amount else f"refund {number} not settled",
             problem=f"{format_money(amount) if amount.amount else 'Nothing'} is owed to the customer: {cause}",
-            action=action,
+            action=advice,
             actions=actions,
             amount=amount,
             debt=number,
@@ -175,8 +175,8 @@ def _failed_refund_advice(view: OrderView, settle: Action, number: int, *, is_re
         return "Retry its dead letter, or pay the customer another way and record it as settled.", (settle, review)
     start = "Pay only the rest, then" if is_owed else "Do not pay it again:"
     withdraw = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.UNRELATED_REFUND)
-    action = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."
-    return action, (settle, withdraw)
+    advice = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."
+    return advice, (settle, withdraw)
 
 
 def _may_be_paid(view: OrderView, number: int) -> bool:

@@ -109,7 +109,7 @@ BUGS = {
     "unused payments are not voided": (17, "authorization", payment_sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (7, "fraud", fraud_alerts, "hold_changes", returns(())),
-    "captures ignore reviews": (1141, "fraud", scheduling, "delays_capture", returns(False)),
+    "captures ignore reviews": (1141, "fraud", scheduling, "capture_awaits_review", returns(False)),
     "a resolved dispute counts twice": (145, "overstated", payment_state, "_resolving_refund", returns("")),
     "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
