@@ -106,6 +106,7 @@ class Scenario:
         for sku in () if "backorder" in options else ("cup",) if "split" in options else ("cup", "pot"):
             self.stock(sku)
         self.customer, self.edit_token = self.account.customer(), ""
+        self.edit_prices = {}  # the previewed amount, by the token of the edit's payment
         self.token = self._checkout(options if self.oracle.total else {"stored"})
         if "unpaid" not in options:
             self.pay("good")
@@ -181,6 +182,7 @@ class Scenario:
             captured = amount or intent["amount_capturable"]
             fields = {"amount_to_capture": captured, "final_capture": final}
             self.account.post(f"payment_intents/{intent['id']}/capture", fields)
+            self._record_excess_for_edit(intent, captured)
             if final == "true":
                 self._record_loss({**intent, "amount": intent["amount_capturable"] - captured})
 
@@ -248,6 +250,7 @@ class Scenario:
         self.oracle.surcharges = max(self.oracle.surcharges, overpaid)
         if "again" not in how or not self.edit_token:
             self.edit_token = self._checkout(set(how), due, 200)
+            self.edit_prices[self.edit_token] = due
             if "unpaid" not in how:
                 self.pay_edit()
         self.oracle.surcharges += due + 200 * ({"automatic", "too_much"} <= set(how))
@@ -509,6 +512,16 @@ class Scenario:
         )
         known = self.view.order.placed is None
         self.oracle.losses.append(Loss(subject["id"], subject["amount"], self.store.now(), set(events), known))
+
+    def _record_excess_for_edit(self, intent, captured):
+        """The customer has also approved what staff capture on an edit's payment beyond the edit's price."""
+        for token, due in self.edit_prices.items():
+            paid_with = token
+            if token.startswith("cs_"):
+                paid_with = self.account.get(f"checkout/sessions/{token}")["payment_intent"]
+            if paid_with == intent["id"]:
+                unpaid = max(0, due - intent["amount_received"])
+                self.oracle.surcharges += max(0, captured - unpaid)
 
     def _record_returned_payment(self, refund):
         if not self.view.payment.accepted and self.oracle.captures().total() != self.oracle.total:
