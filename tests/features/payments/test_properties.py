@@ -79,6 +79,9 @@ REGRESSIONS = {
     "a clerk works on an order with an open dispute and a released authorization": (
         ": lag submit; race 2 capture 3500; clerk 0; void; dispute; clerk 1"
     ),
+    "staff capture more than the price of an edit, and the excess pays for part of the next edit": (
+        "session: submit; race 19 capture; edit add manual saved too_much; edit upgrade manual unpaid; pay_edit"
+    ),
     "an edit is charged after the customer has replaced a refunded payment": (
         "automatic: stripe_refund 500; submit; edit add stored session; stripe_refund; new_payment automatic; clerk 2"
     ),
