@@ -89,7 +89,34 @@ def unexplained_external_refunds(view: OrderView, currency: str) -> int:
 
 
 def failed_external_refunds(view: OrderView) -> int:
-    """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
+    """Return the total of the failed external refunds, up to the money that is kept for goods. It can be negative.
+
+    What is kept beyond the goods' value is an overpayment, which `listed_overpayment` returns.
+    """
+    payment = view.payment
+    total = _failed_refund_total(view)
+    if not total:
+        return 0
+    # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
+    replaced = payment.replaced_refunds(value_paid(view).currency)
+    unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
+    kept = payment.most_refundable(value_paid(view).currency) + payment.prepaid_remainder() + unpaid_again
+    return min(total, kept - balance(view).overpaid)
+
+
+def listed_overpayment(view: OrderView) -> int:
+    """Return the overpayment that `failed_external_refunds` does not cover.
+
+    An external refund returns an overpayment first. So if it fails, the customer is owed the larger of the two amounts,
+    not their sum.
+    """
+    overpaid = balance(view).overpaid
+    owed = max(overpaid, _failed_refund_total(view))
+    return min(overpaid, owed - max(0, failed_external_refunds(view)))
+
+
+def _failed_refund_total(view: OrderView) -> int:
+    """Return the total of the failed external refunds, less those that were to pay a dispute or one of our refunds."""
     payment = view.payment
     of_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
     failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in of_disputes]
@@ -98,12 +125,7 @@ def failed_external_refunds(view: OrderView) -> int:
     currency = value_paid(view).currency
     total = sum(amount.amount for amount in failed if amount.currency == currency)
     total -= payment.replaced_refunds(currency, failed=True).total()
-    total -= sum(refund.failed_externally for refund in payment.refunds.values())
-    # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
-    replaced = payment.replaced_refunds(currency)
-    unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
-    kept = payment.most_refundable(currency) + payment.prepaid_remainder() + unpaid_again
-    return min(total, kept - balance(view).overpaid)
+    return total - sum(refund.failed_externally for refund in payment.refunds.values())
 
 
 def _returned_twice(view: OrderView, currency: str) -> int:

@@ -10,7 +10,7 @@ from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.balance import balance, failed_external_refunds
+from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.shops.changes import open_conflicts
 from orderwright.domain.streams import fulfillment_number
@@ -21,17 +21,19 @@ def money_owed(view: OrderView) -> list[Item]:
     """Return the amounts that the shop owes and that an operator must pay manually."""
     items = list(_failed_refunds(view))
 
-    # After a cancellation, the money of a failed external refund counts as overpaid. Staff may have paid it already.
+    # The same money can move between these two debts. What staff paid beyond one of them counts toward the other.
+    overpaid = listed_overpayment(view)
     failed = max(0, failed_external_refunds(view))
-    already_paid = max(0, view.process.settled.get("external_refund", 0) - failed)
+    beyond_overpaid = max(0, view.process.settled.get("overpayment", 0) - overpaid)
+    beyond_failed = max(0, view.process.settled.get("external_refund", 0) - failed)
 
     cause = "to the customer, who paid more than the goods cost"
     advice = "Refund that amount, or pay it another way and record it as settled."
-    items += _debt(view, "overpayment", balance(view).overpaid - already_paid, cause, advice)
+    items += _debt(view, "overpayment", overpaid - beyond_failed, cause, advice)
 
     cause = "to the customer: a refund made at the provider failed"
     advice = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
-    items += _debt(view, "external_refund", failed, cause, advice)
+    items += _debt(view, "external_refund", failed - beyond_overpaid, cause, advice)
 
     payers = "the customer" if view.process.shop.last_read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)

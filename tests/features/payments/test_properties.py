@@ -171,6 +171,20 @@ def test_a_later_refund_at_stripe_counts_toward_a_failed_refund(actions, expecte
     assert ("Retry" in items[0].action) == (expected["refund-1"] == 500)
 
 
+@pytest.mark.parametrize(
+    ("actions", "expected"),
+    [
+        ("stripe_refund 600", {"external_refund-600": 600}),
+        ("stripe_refund 200", {"external_refund-200": 200, "overpayment-400": 400}),
+        ("stripe_refund 1000", {"external_refund-1000": 1000}),
+        ("clerk 1; stripe_refund 600", {}),
+    ],
+)
+def test_an_overpayment_whose_refund_at_stripe_failed_is_owed_once(actions, expected):
+    scenario = run(f"automatic too_much: submit; release; ship; {actions}; poll; settle_refund failed; poll")
+    assert {item.key: item.amount.amount for item in order_problems.order_items(scenario.view)} == expected
+
+
 @pytest.mark.parametrize("checkout", ["automatic", "manual", "manual multicapture", "manual saved session", "stored"])
 def test_an_undisturbed_order_is_paid_in_full_and_needs_no_attention(checkout):
     scenario = run(f"{checkout} split digital: submit; ship; stock pot; ship")
