@@ -274,13 +274,16 @@ class CollectPayment(OrderCommand):
         if self.how is Collection.AGAIN and (cancelled_surplus(view) or view.has_unpaid_shipment()):
             require_token(view, context)
         note = context.encrypt(view, self.note)
+        # `Collection.AGAIN` settles nothing, so its branches ignore this value.
         how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
+        # Failed payments come first. Without any, collect for the goods that shipped although they were cancelled.
         if cancelled_surplus(view) and not unpaid_parcels.unpaid_parcel_numbers(view):
-            settlement = None if self.how is Collection.AGAIN else how
+            settlement = None if self.how is Collection.AGAIN else how  # None charges the customer
             return accept_cancelled(view, settlement, context, by=context.actor, note=note)
         if self.how is Collection.AGAIN:
             return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
         settled = context.recorded(payments.ParcelSettled)
+        # Once everything is settled, repeating the same choice changes nothing, and the opposite choice is refused.
         if settled and settled[-1].how != how and not unpaid_parcels.unpaid_parcel_numbers(view):
             recorded = "paid elsewhere" if settled[-1].how == "elsewhere" else "written off"
             raise CommandRefused(f"the amount is already recorded as {recorded}, which cannot be changed", field="how")

@@ -68,7 +68,11 @@ class Draft:
         self.add(on_order(self.view, hold))
 
     def shop_id(self, line: OrderLine) -> str:
-        """Return the shop's ID of a line, or "". One that an operator added belongs to the only line with its SKU."""
+        """Return the ID of the shop's line to which this line belongs, or "" if there is none.
+
+        A line from a file may lack an ID, so `first_read` has matched one to its number. A swapped line uses the match
+        of the line that it replaces. Any other line from an edit belongs to the shop's only line with its SKU.
+        """
         if line.line_id:
             return line.line_id
         matched_ids = dict(enumerate(self.new_read.line_ids, 1))
@@ -116,7 +120,7 @@ class Draft:
 
 
 def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRead:
-    """Describe the order as it was imported, in the form of a read."""
+    """Describe the order as it was imported, so that comparing it with the shop finds the changes since then."""
     placed = view.order.original or view.placed
     lines = [line for line in placed.ordered_lines() if not line.digital]
     line_ids = _match_by_sku([line for line in lines if not line.line_id], order.lines)
@@ -125,6 +129,7 @@ def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRea
         for line in lines
     ]
     is_same_currency = order.currency == placed.total.currency
+    overpaid = max(0, (order.received or 0) - placed.total.amount)  # for goods that were removed before the import
     return ShopOrderRead(
         shop=shop,
         status="open",
@@ -133,9 +138,9 @@ def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRea
         modified_at=order.updated_at,
         shop_sends_emails=False,
         at=placed.placed_at,
-        total=placed.total.amount if is_same_currency else 0,
+        total=placed.total.amount if is_same_currency else 0,  # 0 means unknown, and is never compared
         line_ids=tuple(line_ids.get(number, "") for number in range(1, max(line_ids, default=0) + 1)),
-        surplus=max(0, (order.received or 0) - placed.total.amount) if is_same_currency else 0,
+        surplus=overpaid if is_same_currency else 0,
     )
 
 
@@ -146,6 +151,7 @@ def _match_by_sku(lines: Sequence[OrderLine], candidates: Sequence[ShopLine]) ->
         same_sku = [other for other in candidates if other.sku == decode_id(line.sku)]
         same_quantity = [other for other in same_sku if other.quantity == line.quantity]
         match = next(iter(same_quantity or same_sku), None)
+        # The shop has no line with an invented ID, so the comparison treats that line as removed.
         line_ids[line.number] = match.id if match else f"line-{line.number}"
         candidates = [other for other in candidates if other is not match]
     return line_ids

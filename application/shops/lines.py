@@ -172,7 +172,7 @@ def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions
     """Price the added units like the rest of their line in the shop."""
     submission = to_submission(order, options)
     lines = []
-    for line, share in zip(submission.lines, prorate_tax_and_discount(submission).lines, strict=True):
+    for line, tax_less_discount in zip(submission.lines, prorate_tax_and_discount(submission).lines, strict=True):
         quantity = added[line.line_id or ""]
         if not quantity:
             continue
@@ -181,7 +181,7 @@ def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions
         new_line = NewLine(
             sku=line.sku,
             quantity=quantity,
-            amount=(line.amount + share) * quantity // line.quantity,
+            amount=(line.amount + tax_less_discount) * quantity // line.quantity,
             tax=line.tax * quantity // line.quantity,
             weight_g=line.weight_g * quantity // line.quantity,
             name=line.name or "",

@@ -48,7 +48,7 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     """
     debt = _debt(draft.view)
     unpaid = debt - draft.view.process.settled.get("outside", 0)
-    refunded = max(0, order.refunded - draft.new_read.surplus)
+    refunded = max(0, order.refunded - draft.new_read.surplus)  # less what was overpaid before the import
     new_refund = min(new_refund, refunded)
     explained_before = draft.new_read.explained
     has_no_money = not order.collected or order.received == 0
@@ -65,6 +65,7 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     if new_refund and unpaid > 0 and abs(unpaid - new_refund) <= rounding:
         paid = unpaid
         explained = explained_before + new_refund
+    # A shop that does not record what it received refunds only up to its current total. A total of 0 is unknown.
     lowered = draft.last_read.total - draft.new_read.total if order.received is None and draft.last_read.total else 0
     draft.update_read(explained=explained, unrefundable=max(0, draft.new_read.unrefundable + lowered))
     settled = min(paid, unpaid)

@@ -96,7 +96,7 @@ class SaleableStock:
                 for sku, levels in stocks.items()
             }
             for product, recipe in page:
-                in_one_warehouse = 0
+                in_one_warehouse = 0  # a bundle needs all its components at the same warehouse
                 for name in self.warehouses:
                     unallocated = {decode_id(part.sku): stocks[part.sku][name].unallocated() for part in recipe}
                     in_one_warehouse += complete_bundles(recipe, unallocated)

@@ -65,7 +65,7 @@ class StockPublisher:
         uncounted, included = shop_units(rows, self.name)
         publishable = self.saleable.classify(products).publishable
         for product, on_sale in self.saleable.quantities(publishable, uncounted, self.settings.safety_stock):
-            quantity = on_sale + included[product.sku]
+            quantity = on_sale + included[product.sku]  # the shop subtracts these reserved units itself
             if quantity != product.quantity:
                 yield product, quantity
 

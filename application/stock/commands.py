@@ -191,7 +191,7 @@ def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: Stoc
 
 
 def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:
-    """Name a surplus, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
+    """Name any excess units, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
     name = receipt.delivery
     sku = receipt.sku
     awaited = context.stock[receipt.stream()].incoming

@@ -41,7 +41,7 @@ class TransferHistory:
         return self._stock.version(stream) if stream in self._stock else self._versions[stream]
 
     def find(self, command: StockCommand) -> Transfer | None:
-        """Return the transfer whose units the command's warehouse gets, if the log shows one.
+        """Return the transfer whose units the command's warehouse gets, or None to book them as a supplier's.
 
         Raises `CommandRefused` if the units would stay in transit, because they can be from several transfers.
         """
@@ -53,6 +53,7 @@ class TransferHistory:
         transfers = self._transfers[command.sku]
         unfinished = [transfer for transfer in transfers if transfer.unreceived()]
         addressed = [transfer for transfer in unfinished if transfer.destination == command.warehouse]
+        # Units can arrive at the wrong warehouse. If every transfer is complete, they are extra units of the first.
         candidates = addressed or unfinished or transfers[:1]
         if len(candidates) == 1:
             return candidates[0]
@@ -62,7 +63,7 @@ class TransferHistory:
                 f"transfer them to {command.warehouse}",
                 field="delivery",
             )
-        return None
+        return None  # there is no transfer, or there are several and the units may be those of a cancelled one
 
     def _departures(self, commands: Sequence[StockCommand]) -> dict[str, datetime]:
         """Return the streams that the commands can change, each with the time at which its first transfer left."""
@@ -80,6 +81,7 @@ class TransferHistory:
         self._versions.update(self._store.versions_before(departures))
         bookings = self._store.bookings(self._versions)
         unannounced = [(stream, self._delivery) for stream in departures if stream not in self.announcements]
+        # The store has only the total of all receipts. Subtracting the replayed ones leaves the earlier ones.
         self._received_earlier.update(self._store.received(unannounced))
         for stream, version, event in bookings:
             self._versions[stream] = version

@@ -1,7 +1,7 @@
 """Rules for the names of holds, and for which holds a release applies to.
 
 A name that the holder chose starts with a lowercase letter. An unnamed hold is identified by its reason (`OTHER`), and
-a further unnamed hold with that reason also by its ordinal (`OTHER-2`). Workers place only the former kind.
+a further unnamed hold with that reason also by its ordinal (`OTHER-2`).
 """
 
 import re
@@ -42,7 +42,8 @@ def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list
     """Return the hold with this name or, without a name, every unnamed hold with a matching reason.
 
     The reasons that the hold rule lists are separate checks, so one release ends only the oldest of those. Raises
-    `CommandRefused` if the request fits no hold and cannot be the repetition of a release.
+    `CommandRefused` if the name is unknown or has another reason, or if a request without a name fits named holds and
+    has never fitted an unnamed one. Any other request that fits no active hold returns an empty list.
     """
     if name:
         known = [hold for hold in order.all_holds if hold.name == name]

@@ -67,7 +67,7 @@ def captures_and_voids(
     """Yield the capture or void that was made at the provider, if its captured or authorized amount differs."""
     currency = state.captured.currency
     extra = state.captured.amount - payment.captured_on(state.reference)
-    if extra < 0:
+    if extra < 0:  # the provider's state is out of date
         return
     is_current_authorization = state.reference == payment.reference and not payment.taken
     remainder = payment.remainder() if is_current_authorization else 0

@@ -667,6 +667,7 @@ def _apply_refund_settled(payment: Payment, event: events.RefundSettled) -> Paym
     if event.how == "withdrawn":
         return settled
     currency = event.amount.currency
+    # `failed=True` counts only shares that are still owed, so the difference is the part that belongs to this share.
     failed_before = payment.replaced_refunds(currency, failed=True)[number]
     failed_after = settled.replaced_refunds(currency, failed=True)[number]
     refund = replace(

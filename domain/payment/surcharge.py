@@ -46,7 +46,7 @@ class Surcharge(Struct, frozen=True, kw_only=True):
 
 
 def key_of(order_id: str, edit: int, operation: Operation) -> str:
-    """Return the idempotency key of a call for this edit's payment."""
+    """Return the idempotency key to authorize, capture or void this edit's payment. A refund uses `refund_key`."""
     return f"{order_id}{_MARK}{edit}:{_KEY_NAMES[operation]}:1"
 
 

@@ -15,6 +15,8 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse, Wareh
 class Policy(Struct, frozen=True, kw_only=True):
     """Settings used by the process manager and the steps.
 
+    - `backorder_recheck`, `backorder_wait`: how often a backorder looks for stock, and how long until it is cancelled.
+    - `payment_answer`: how long the customer has to replace a declined payment or to pay for an edit.
     - `consolidation_window`: how long a backordered order waits for its other SKUs after one SKU is restocked.
     - `label_keys_expire`: whether `key_window` also applies to label purchases.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest

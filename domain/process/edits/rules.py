@@ -82,11 +82,12 @@ def _spare(view: OrderView) -> int:
     money = balance(view)
     held = _still_collectable(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
     held -= unexplained_external_refunds(view, value.currency) + money.disputed
-    return max(0, held - (value.amount - value_paid(view).amount))
+    still_to_pay = value.amount - value_paid(view).amount
+    return max(0, held - still_to_pay)
 
 
 def _still_collectable(view: OrderView) -> int:
-    """Return how much the order's own payment may still collect."""
+    """Return how much the order's own payment may still collect. Before any attempt, that is the original total."""
     payment = view.payment
     if payment.authorized is None:
         of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}

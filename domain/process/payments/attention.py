@@ -130,18 +130,23 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
 
 
 def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
-    """Yield the refunds whose item after a won appeal was dismissed, if that dispute has since been lost again."""
+    """Yield the refunds that both staff and a dispute may have paid.
+
+    A lost dispute paid a failed refund. The shop won the appeal, so `refund_after_appeal_items` asked staff to pay the
+    refund, and they dismissed that item. The dispute was then lost again, which pays the customer a second time.
+    """
     payment = view.payment
     currency = view.placed.total.currency
     for reference, dispute in payment.disputes.items():
         if not (dispute.lost and dispute.appeals):
             continue
+        # The key of the dismissed item contains its amount, so calculate that amount as if the dispute were still won.
         if_won = replace(payment, disputes={**payment.disputes, reference: replace(dispute, lost=False)})
         paid_if_won = if_won.replaced_by_disputes(currency)
         for number, paid_again in (payment.replaced_by_disputes(currency) - paid_if_won).items():
-            listed = payment.refunds[number].paid_by_disputes - paid_if_won[number]
-            if _appeal_key(number, listed) in view.process.dismissed:
-                amount = view.money(min(listed, paid_again))
+            asked_of_staff = payment.refunds[number].paid_by_disputes - paid_if_won[number]
+            if _appeal_key(number, asked_of_staff) in view.process.dismissed:
+                amount = view.money(min(asked_of_staff, paid_again))
                 key = f"refunded-twice-{number}-{amount.amount}"
                 yield Item(
                     kind=Kind.SHORTFALL,

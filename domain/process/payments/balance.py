@@ -1,6 +1,8 @@
 """Compare the amount that a customer paid for an order with the value of the order's goods.
 
 Refunds are subtracted from the amount paid. The value covers both shipped goods and goods that are waiting to ship.
+An "external" capture or refund was made directly at the payment provider. "Credit" is money from external captures and
+from the payments for edits. A "share" is the part of one of Orderwright's own refunds that is paid from one capture.
 """
 
 from collections.abc import Iterator
@@ -54,7 +56,7 @@ def balance(view: OrderView) -> Balance:
     approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
     external = payment.refunded_externally(currency)
     lost = payment.taken_back(currency)
-    unapproved = external - payment.replaced_refunds(currency).total()
+    unapproved = external - payment.replaced_refunds(currency).total()  # `approved` already counts the rest
     kept = received - approved - unapproved - lost
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
@@ -89,9 +91,10 @@ def unexplained_external_refunds(view: OrderView, currency: str) -> int:
 
 
 def failed_external_refunds(view: OrderView) -> int:
-    """Return the total of the failed external refunds, up to the money that is kept for goods. It can be negative.
+    """Return the total of the failed external refunds, up to the money that is kept for goods.
 
-    What is kept beyond the goods' value is an overpayment, which `listed_overpayment` returns.
+    The shop owes this amount. It can be negative, which callers treat as 0. What is kept beyond the goods' value is an
+    overpayment, which `listed_overpayment` returns.
     """
     payment = view.payment
     total = _failed_refund_total(view)
@@ -124,6 +127,7 @@ def _failed_refund_total(view: OrderView) -> int:
         return 0
     currency = value_paid(view).currency
     total = sum(amount.amount for amount in failed if amount.currency == currency)
+    # Such a refund of ours is either still listed as owed, or an operator has settled it since the failure.
     total -= payment.replaced_refunds(currency, failed=True).total()
     return total - sum(refund.failed_externally for refund in payment.refunds.values())
 
@@ -162,6 +166,7 @@ def refund_limit(view: OrderView) -> int:
     This excludes money that was captured in advance for unshipped goods. Cancelling those goods refunds it.
     """
     total = value_not_cancelled(view)
+    # Reserve the credit that unpaid goods will use. While an edit can still use the rest, reserve all of it.
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
     if _reserves_credit(view):
         reserved = max(reserved, unused_credit(view) - returned_overpayment(view))
@@ -174,7 +179,7 @@ def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
     if view.order.edits:
         credit -= returned_overpayment(view)
-    # An operator may have recorded an external capture as "paid elsewhere", but not the payment for an edit.
+    # A parcel that was settled as "paid elsewhere" may have used an external capture, but not the payment for an edit.
     of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
     external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
     settled = sum(amount.amount for amount in view.payment.settled.values())

@@ -42,12 +42,13 @@ def has_credit(view: OrderView) -> bool:
 
 
 def unused_credit(view: OrderView) -> int:
-    """Return the credit (see `has_credit`) that no paid parcel has used yet, in minor units."""
+    """Return the minor units from external captures and edits' payments that no paid parcel has used yet."""
     payment = view.payment
     if not has_credit(view):
         return 0
     value = value_paid(view)
     amounts = {**payment.captured, **payment.settled}
+    # Parcel 0 holds the unused part of a prepayment, which paid for no goods.
     collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
     credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
     used = value.amount - collected  # the part of the paid parcels' value that no capture or settlement covered

@@ -69,6 +69,7 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     if amount.amount <= 0:
         return
     key = f"{debt}-{total}"
+    # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     if debt == "outside":
         is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
     else:

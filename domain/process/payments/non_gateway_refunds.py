@@ -39,5 +39,5 @@ def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
 
 
 def repaid_unused(view: OrderView) -> int:
-    """Return the part of `unused` that an operator has paid back."""
+    """Return the part of `unused` that an operator has paid back. Such payments cover approved refunds first."""
     return min(unused(view), max(0, view.process.settled.get("outside", 0) - refunded(view)))

@@ -71,7 +71,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
     units = _validate_units(view, placed, lines)
     fee = refundable_shipping(view) if shipping else 0
-    owed = 0
+    owed = 0  # the part that an operator must refund outside the gateway
     if amount is None:
         at_gateway = refund_limit(view)
         elsewhere = non_gateway_refunds.refundable(view)
@@ -208,7 +208,7 @@ def refundable_shipping(view: OrderView) -> int:
 
 
 def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Send one share of a refund, unless it has failed before and an operator must decide about it."""
+    """Send a share (the part of a refund for one capture), unless it failed before and an operator must decide."""
     number, parcel, share = view.payment.share_of(key.ordinal)
     receipt = view.payment.receipts[parcel]
     pending = view.payment.open

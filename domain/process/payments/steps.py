@@ -303,7 +303,7 @@ def _capture_allowance(view: OrderView) -> Money:
 
 
 def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:
-    """Return the other shipped parcels to include when only one capture is allowed, up to the authorized amount.
+    """Return the amounts of other shipped parcels to add when only one capture is allowed, up to the remainder.
 
     Free parcels are omitted because they never reach the gateway.
     """
@@ -379,6 +379,7 @@ def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
     start = payments.StartVoid(order_id=key.order_id, at=context.now)
     single_capture = payment.one_capture or context.policy.one_capture
     if single_capture and payment.drawn_on and payment.remainder() and payment.open is None:
+        # The only capture has already released the remainder, so no call is needed.
         return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
     changes = on_payment(view, start)
     target = payment.reference or ""

@@ -131,7 +131,7 @@ def _is_covered(view: OrderView, unused: Sequence[payments.UnusedPayment]) -> bo
     token = view.order.payment_tokens()[-1]
     available = [item.amount.amount for item in unused if (item.token, item.amount.currency) == (token, due.currency)]
     authorized = view.payment.remainder() if view.payment.holds_money() else 0
-    return due.amount <= max([authorized, *available])
+    return due.amount <= max([authorized, *available])  # the order uses only one authorization at a time
 
 
 def _holds(
@@ -147,6 +147,7 @@ def _holds(
         amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
     )
     kept = captured.amount - view.payment.returned_credit(total.currency)
+    # Edits have payments of their own, so compare the other payments with the total before the edits.
     is_overpaid = kept - sum(map(view.payment.captured_on, of_edits)) > value_ordered(view, original=True).amount
     unapplied = [
         item.reference

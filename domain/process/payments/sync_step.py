@@ -61,7 +61,10 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
     if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
         return None
     if key.step is Step.SHIP:
+        # Unlike the other jobs, this one stays scheduled during a sync, so it must say when it continues.
         return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
+    # The job starts again after the sync, and recognizes its own request by this stored text. A new hold changes the
+    # text, because the payment may have changed during the hold.
     holds = view.order.holds_placed
     reason = f"before {key.step} {key.part}/{key.ordinal}" + (f", after hold {holds}" if holds else "")
     requested_at = view.payment.sync_requests.get(reason)
@@ -80,7 +83,7 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.ALLOCATE:  # the first allocation delivers the digital lines
             has_digital = any(line.digital for line in view.placed.lines)
             return not order.plans and has_digital and _has_waited(view, context)
-        case Step.SHIP:
+        case Step.SHIP:  # picking can take days, so check the payment at intervals
             since = view.fulfillments[key.part].picking_since or context.now
             checked_at = max(since, payment.synced_at or since)
             return not payment.sync_requested and context.now - checked_at >= LIST_RECHECK

@@ -58,7 +58,7 @@ def to_capture(view: OrderView) -> Iterator[int]:
         if payment.lapsed and payment.remainder() == 0:
             continue  # shipped while the authorization was being replaced
         if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
-            continue
+            continue  # units that left unplanned wait for the new authorization
         yield number
 
 

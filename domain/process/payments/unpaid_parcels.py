@@ -63,12 +63,15 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
 
 
 def repaid_advance(before: OrderView, accepted: OrderView, due: Money) -> int:
-    """Return how much of the price of newly accepted goods `due` lacks, because it deducts money that was paid back."""
-    outside = non_gateway_refunds.repaid_unused(before) - non_gateway_refunds.repaid_unused(accepted)
-    credited = value_handed_over(accepted).amount - value_handed_over(before).amount - due.amount
+    """Return the money that the customer paid in advance for cancelled goods that shipped anyway, and has got back.
+
+    `due` treats that money as paid. `before` and `accepted` are the order without and with the goods as a shipment.
+    """
+    non_gateway = non_gateway_refunds.repaid_unused(before) - non_gateway_refunds.repaid_unused(accepted)
+    deducted_from_due = value_handed_over(accepted).amount - value_handed_over(before).amount - due.amount
     money = balance(before)
-    returned = money.received - money.kept + repaid(before)
-    return outside + max(0, min(credited, returned))
+    paid_back = money.received - money.kept + repaid(before)
+    return non_gateway + max(0, min(deducted_from_due, paid_back))
 
 
 def _release_payment_hold(view: OrderView, by: str, note: Note, now: datetime) -> Changes:

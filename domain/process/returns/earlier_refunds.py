@@ -34,6 +34,7 @@ def refunded_at_provider(view: OrderView) -> int:
     """Return the minor units of external refunds and lost disputes that no cancellation or overpayment explains."""
     value = value_not_cancelled(view)
     automatic = sum(refund.amount() for refund in view.payment.refunds.values() if refund.automatic)
+    # Money that pays for no goods and has no automatic refund is what an external refund returns first.
     excess = balance(view).received - view.payment.returned_credit(value.currency) - value.amount - automatic
     return max(0, unexplained_external_refunds(view, value.currency) - max(0, excess))
 

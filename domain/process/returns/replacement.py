@@ -157,5 +157,5 @@ def _free_line(line: OrderLine, quantity: int, sku: str, value: int) -> OrderLin
         line_id="",
         edit=0,
         discount=value * quantity // line.quantity,
-        weight_g=-(-line.weight_g * quantity // line.quantity) if sku == line.sku else 0,
+        weight_g=-(-line.weight_g * quantity // line.quantity) if sku == line.sku else 0,  # rounded up
     )

@@ -156,6 +156,7 @@ def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettle
     amount = unitemized(paid)
     fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
     not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
+    # A refund that names no goods certainly covers these only if it covers all the shipped goods that remain.
     if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
         raise CommandRefused(
             "these goods are already refunded, so they cannot be replaced for free; the customer must place a "

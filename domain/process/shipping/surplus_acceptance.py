@@ -1,7 +1,8 @@
 """Accept units that left unplanned as a shipment of the order, so that they are charged and do not ship again.
 
-A worker accepts the units that the order still has to ship. As for a cancellation, it first asks the warehouse and the
-carrier about the other parcels. An operator can accept cancelled units, also after the order has closed.
+Such units are "surplus". They are "owed" if the order still has to ship equal units, and "cancelled" if they were
+cancelled instead. A worker accepts owed surplus. As for a cancellation, it first asks the warehouse and the carrier
+about the other parcels. An operator can accept cancelled surplus, also after the order has closed.
 """
 
 from orderwright.domain import fulfillment as fulfillments
@@ -43,6 +44,7 @@ def accept_cancelled(
         if how:
             current = after(view, changes)
             due = parcel_value(current, number)
+            # `due` deducts what the customer paid in advance. Any of that which was since paid back is due again.
             repaid = repaid_advance(before, current, due)
             settled = payments.SettleParcel(
                 fulfillment_id=fulfillment_id(view.order_id, number),
