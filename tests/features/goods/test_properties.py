@@ -23,6 +23,11 @@ from orderwright.infrastructure.gateways.easypost import objects, tracking
 from tests.kit.goods.warehouse import ACTIONS, Warehouse
 
 SLOW_SEEDS = range(6, 30)
+REGRESSION_SEEDS = (
+    167,  # a unit that turned up unnoticed makes an advised write-off unnecessary
+    192,  # an edit cannot use an authorization that the gateway has released
+    2030,
+)
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
 """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
 
@@ -47,7 +52,7 @@ def is_found(invariant, known_seed):
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(6), 2030, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
+    "seed", [*range(6), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
 )
 def test_the_records_follow_the_goods_and_the_money(seed):
     model, violations = play(seed)

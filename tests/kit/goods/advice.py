@@ -59,7 +59,10 @@ class Desk(Facts):
             case Condition.NOT_CAPTURED:
                 return self.model.was_paid_elsewhere(action.order_id)
             case Condition.STOCK_IS_WRONG if action.name is ActionName.WRITE_OFF_STOCK:
-                return self.model.stock_error((action.warehouse, action.sku)) >= action.quantity
+                shelf = action.warehouse, action.sku
+                # A unit that turned up unnoticed can have made the records right, and the clerk then writes nothing off.
+                excess = self.model.recorded(shelf) - self.model.on_hand(shelf)
+                return min(excess, self.model.stock_error(shelf)) >= action.quantity
             case Condition.STOCK_IS_WRONG:
                 return self.model.stock_error((action.warehouse, action.sku)) != 0
         return False

@@ -66,7 +66,7 @@ class Purchase:
 
     - `components`: the lines of the bundles' components, each with its share of the price, give or take a cent.
     - `may_cancel`: the units that the customer has cancelled or edited out.
-    - `approved`: the submitted total and the approved payments of the applied edits.
+    - `approved`: the submitted total and the approved payments of the applied edits, less what the gateway has released.
     - `cash`: what staff have collected outside the gateway, or have written off.
     - `returned`: the goods that came back, by SKU. `claimed` are those that were replaced or refunded because a box
       lacked them.
@@ -130,6 +130,11 @@ class Purchase:
             edit.to_authorize = due
         elif due:
             edit.to_capture = edit.to_authorize
+
+    def renew_authorization(self, view):
+        """Note an authorization that replaces a released one. It covers only what the order is then worth."""
+        self.follow(view)
+        self.approved = max(self.approved, self.value(self.kept(view)))
 
     def follow(self, view):
         """Take over the pending edit once Orderwright has applied it, and note the first authorization."""

@@ -672,12 +672,21 @@ class Warehouse:
         return is_applied
 
     def _price_and_call(self, request, **options):
-        """Forward a call of the worker. For the payment of an edit, the model takes only the moment from the call."""
-        if isinstance(request, outside.AuthorizePayment | outside.CapturePayment) and ":surcharge-" in request.key:
-            order_id = request.key.partition(":")[0]
+        """Forward a call of the worker. The model takes only the moment from a payment call, and never its amount."""
+        if not isinstance(request, outside.AuthorizePayment | outside.CapturePayment | outside.VoidPayment):
+            return self._call_service(request, **options)
+        order_id = request.key.partition(":")[0]
+        is_for_edit = ":surcharge-" in request.key
+        if is_for_edit and not isinstance(request, outside.VoidPayment):
             operation = "authorize" if isinstance(request, outside.AuthorizePayment) else "capture"
             self.purchases[order_id].price_payment(self.shop.view(order_id), operation)
-        return self._call_service(request, **options)
+        elif isinstance(request, outside.AuthorizePayment) and self.shop.view(order_id).payment.voided:
+            self.purchases[order_id].renew_authorization(self.shop.view(order_id))
+        answer = self._call_service(request, **options)
+        if isinstance(answer, outside.PaymentVoided) and not is_for_edit:
+            [void] = [row for row in self.shop.ledger("voids") if row["key"] == request.key]
+            self.purchases[order_id].approved -= void["amount"]
+        return answer
 
     def _price_edit(self, purchase, view, swaps, additions, remove):
         """Work out an edit's lines and price. Without a new amount, the swapped units keep their price."""
