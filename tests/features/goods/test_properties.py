@@ -26,6 +26,8 @@ SLOW_SEEDS = range(6, 30)
 REGRESSION_SEEDS = (
     167,  # a unit that turned up unnoticed makes an advised write-off unnecessary
     192,  # an edit cannot use an authorization that the gateway has released
+    530,  # a cancellation during the authorization call does not lower the authorized amount
+    577,  # a price change finishes a custom step, and the units of an earlier edit then join a packed parcel
     2030,
 )
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])

@@ -58,15 +58,18 @@ def of_waiting_payment(before, after, edit):
 def of_price_change(before, after):
     """A new price must keep the parcels, and raise no question about them.
 
-    The edit repeats a custom step that waits. If the step now finishes, the order may allocate more units.
+    The edit repeats a custom step that waits. If the step now finishes, the order may allocate more units, and
+    staff must then check the parcels that get them.
     """
     had = _allocated(before)
     has = _allocated(after)
     has_resumed = blocks(before, "allocate") and not blocks(after, "allocate")
     if had - has or (has - had and not has_resumed):
         yield f"edit: {after.order_id} had {dict(had)}, and now has {dict(has)}"
-    if len(_goods_items(after)) > len(_goods_items(before)):
-        yield f"edit: a new price of {after.order_id} led to {[item.problem for item in _goods_items(after)]}"
+    extended = {number for number, _, _ in has - had}
+    items = [item for item in _goods_items(after) if int(item.key.split("-")[1]) not in extended]
+    if len(items) > len(_goods_items(before)):
+        yield f"edit: a new price of {after.order_id} led to {[item.problem for item in items]}"
 
 
 def of_batch_shipment(box, parcel):

@@ -131,13 +131,15 @@ class Purchase:
         elif due:
             edit.to_capture = edit.to_authorize
 
-    def renew_authorization(self, view):
-        """Note an authorization that replaces a released one. It covers only what the order is then worth."""
+    def authorize(self, view):
+        """Note the order's own authorization, which the gateway gets now. It covers only what the order is worth."""
         self.follow(view)
-        self.approved = max(self.approved, self.value(self.kept(view)))
+        paid = self.approved if self.is_authorized else self.paid_for_edits
+        self.is_authorized = True
+        self.approved = max(self.value(self.kept(view)), paid)
 
     def follow(self, view):
-        """Take over the pending edit once Orderwright has applied it, and note the first authorization."""
+        """Take over the pending edit once Orderwright has applied it."""
         edit = self.pending
         status = view.order.edits[edit.number - 1].status if edit else "pending"
         if status != "pending":
@@ -153,6 +155,6 @@ class Purchase:
                 bundle = self.lines[part.bundle]
                 share = bundle.amount * part.quantity // goods_in(bundle.sku, bundle.quantity).total()
                 self.components[part.number] = Line(part.sku, part.quantity, share)
-        if view.payment.authorized and not self.is_authorized:  # it covers only what the order is then worth
+        if view.payment.authorized and not self.is_authorized:  # nothing was due, so the gateway got no call
             self.is_authorized = True
             self.approved = max(self.value(self.quantities() - self.may_cancel), self.paid_for_edits)

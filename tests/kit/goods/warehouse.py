@@ -680,8 +680,8 @@ class Warehouse:
         if is_for_edit and not isinstance(request, outside.VoidPayment):
             operation = "authorize" if isinstance(request, outside.AuthorizePayment) else "capture"
             self.purchases[order_id].price_payment(self.shop.view(order_id), operation)
-        elif isinstance(request, outside.AuthorizePayment) and self.shop.view(order_id).payment.voided:
-            self.purchases[order_id].renew_authorization(self.shop.view(order_id))
+        elif isinstance(request, outside.AuthorizePayment):
+            self.purchases[order_id].authorize(self.shop.view(order_id))
         answer = self._call_service(request, **options)
         if isinstance(answer, outside.PaymentVoided) and not is_for_edit:
             [void] = [row for row in self.shop.ledger("voids") if row["key"] == request.key]
