@@ -14,8 +14,8 @@ YEAR = datetime.now(UTC).year + 1
 @pytest.fixture
 def stock(database, tmp_path, monkeypatch):
     """Run a stock command, with batches of two rows and 50 units each of A, B and C at MAIN."""
-    for module in ("stock_command", "count_batches"):
-        monkeypatch.setattr(f"orderwright.application.commands.{module}.BATCH_SIZE", 2)
+    for module in ("commands.stock_command", "stock.count_batches"):
+        monkeypatch.setattr(f"orderwright.application.{module}.BATCH_SIZE", 2)
     env = {"DATABASE_URL": database, "ORDERWRIGHT_WAREHOUSES": "MAIN;LEEDS"}
 
     def run(arguments, text=None, code=0):
