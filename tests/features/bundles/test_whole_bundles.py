@@ -83,7 +83,7 @@ def test_a_partial_cancellation_takes_the_backordered_bundle_first(shop):
         (c.CancelOrder("o1", lines={3: 2}), "line 3 is a component of the bundle set.*line 1 instead"),
         (c.CancelOrder("o1", lines={1: 3}), "line 1 has 2 cancellable"),
         (c.ShipParcel("o1", tracking="T", lines={2: 2, 3: 2}), "line 2 is a component"),
-        (c.ShipParcel("o1", tracking="T", lines={1: 3}), "line 1 has 2 complete bundle"),
+        (c.ShipParcel("o1", tracking="T", lines={1: 3}), "line 1 has 2 complete bundle[^;]*$"),
         (c.ReportShortPick("o1", lines={1: 3}), "line 1 has 2 complete bundle"),
         (c.RefundOrder("o1", lines={1: 1}), "line 1 has 0 complete bundle"),
         (c.CreateReturn("o1", lines={1: 1}), "line 1 has 0 complete bundle"),
@@ -195,3 +195,10 @@ def test_a_write_off_can_empty_one_packed_parcel_and_break_the_bundle_of_another
     shop.order(order_id="o2")
     shop.do(c.AdjustStock("north", "cup", -3, reason="count"))
     assert (shop.parcels(), shop.parcels("o2"), shop.stock("pot").allocated) == ([], [], 0)
+
+
+def test_the_components_of_an_incomplete_bundle_do_not_count_in_the_choice_of_a_warehouse(shop):
+    shop.fill(cup=4, saucer=1)
+    shop.fill("south", pot=1, cup=2, saucer=1)
+    shop.order(sets(2), CUP | {"sku": "saucer"})
+    assert shop.parcels() == [("south", {2: 1, 3: 1, 4: 2})]

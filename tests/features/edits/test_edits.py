@@ -10,6 +10,7 @@ from orderwright import commands as c
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Refused
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money
 from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
@@ -199,3 +200,11 @@ def test_swapped_goods_can_be_returned(shop):
     shop.ship()
     assert shop.take_back("o1", {3: 1}).refunded.amount == 3500
     assert (finish(shop), shop.stock("big-pot").on_hand) == (("delivered", TOTAL - 3000), 1)
+
+
+def test_an_order_without_an_encryption_key_still_names_how_its_edit_was_paid(shop):
+    shop.submit()
+    edit(shop, add=LID, paid_by="Cash")
+    shop.do(c.CancelOrder("o1"))
+    [owed] = [item for item in order_items(shop.view("o1")) if item.key.startswith("outside-")]
+    assert owed.problem.startswith("EUR 7.00 is owed to Cash")

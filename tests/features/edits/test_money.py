@@ -12,13 +12,18 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.application.reports.payments import payment_rows
 from orderwright.application.reports.period import Period
+from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending
 from orderwright.domain.process import Policy, steps
+from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.edits.rules import amount_due
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
+from tests.kit.shop.pipeline import step_once
 from tests.kit.shop.shop import Shop
+from tests.kit.views import view_after
 
 TOTAL = 4499
 LID = [c.NewLine(sku="lid", quantity=1, amount=700)]
@@ -409,3 +414,50 @@ def test_a_backup_from_any_moment_of_an_edit_charges_each_amount_once(open_shop,
         view = shop.view("o1")
         assert (outcome(shop), charges(shop), shop.dead_letters()) == ("applied", before, {}), head
         assert (balance(view).kept, bool(view.handed_over())) == (sum(before), ships), head
+
+
+def test_the_time_limit_for_a_checkout_does_not_apply_to_a_slow_capture(open_shop, monkeypatch):
+    shop = open_shop()
+    shop.restart(payment_answer=timedelta(hours=1))
+    pending = Pending(reference="pi_slow", after=timedelta(hours=1))
+    with monkeypatch.context() as patch:
+        patch.setattr(shop.router.payments, "capture", lambda _request: pending)
+        patch.setattr(shop.router.payments, "inquire", lambda _request: pending)
+        add_lid(shop, shop.token("checkout", 700))
+        shop.advance(hours=2)
+        assert (outcome(shop), shop.dead_letters()) == ("pending", {})
+    shop.advance(hours=1)
+    assert (outcome(shop), finish(shop)) == ("applied", [TOTAL, 700])
+
+
+def test_a_refund_of_everything_leaves_out_the_payment_of_an_edit_that_is_about_to_be_applied(open_shop):
+    shop = open_shop(None)
+    shop.ship(lines={2: 1})
+    worker = shop.worker(warehouses=shop.warehouses, steps=frozenset(Step) - {Step.CANCEL})  # that step applies edits
+    with shop.delaying("o1"):
+        add_lid(shop, "tok_second")
+        for _ in range(20):
+            shop.wake(worker, "o1")
+            step_once(worker)
+        assert (outcome(shop), shop.amounts("captures")) == ("pending", [3499, 700])
+        assert shop.do(c.RefundOrder("o1"), dry_run=True).effect.refunded.amount == 3499
+
+
+def test_an_expiring_authorization_covers_no_edit(open_shop):
+    shop = open_shop(None)
+    shop.do(c.EditOrder("o1", remove={1: 3}))
+    shop.handler.execute(c.EditOrder("o1", add=LID), actor="staff")
+    view = shop.view("o1")
+    expiring = view_after(*payments.decide(payments.RecordExpiring(at=shop.store.now()), view.payment), view=view)
+    assert (amount_due(view, view.order.editing), amount_due(expiring, view.order.editing)) == (0, 700)
+
+
+def test_a_restore_does_not_take_the_recorded_payment_of_an_edit_for_a_lost_one(open_shop):
+    shop = open_shop(None)
+    add_lid(shop, "tok_second")
+    shop.restore(shop.back_up())
+    shop.recover()
+    shop.work()
+    assert (shop.holds(), shop.view("o1").payment.reserved_keys) == ([], frozenset())
+    shop.ship()
+    assert charges(shop) == [700, TOTAL]

@@ -9,7 +9,9 @@ from orderwright.application.projections.order_problems import ROUTINE_EVENTS
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
+from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.check_requests import questioned_units
 from tests.kit.shop.shop import Shop
 
 PACK = PackParcel("o1", lines={1: 3, 2: 1})
@@ -115,3 +117,13 @@ def test_a_cancelled_parcel_is_listed_until_it_is_unpacked(shop):
     assert problems(shop) == ["Parcel 1 is packed with 3 x cup, 1 x pot, but was cancelled"]
     shop.do(UnpackParcel("o1", parcel=1))
     assert (problems(shop), shop.view("o1").fulfillments[1].packed) == ([], ())
+
+
+def test_a_restored_unit_that_is_still_in_the_box_need_not_be_added(shop):
+    shop.do(c.CancelOrder("o1"))
+    shop.submit("o2", policy=ShippingPolicy.COMPLETE)
+    shop.do(PackParcel("o2", lines={1: 3, 2: 1}))
+    shop.do(c.AdjustStock("north", "cup", -4, reason="count"))
+    shop.fill(cup=1)
+    assert shop.parcels("o2") == [("north", {1: 3, 2: 1})]
+    assert questioned_units(shop.view("o2"), 1, "addition") == ()

@@ -10,6 +10,7 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import capture_amounts, fraud_alerts
 from orderwright.domain.process.payments import sync as payment_sync
 from orderwright.domain.process.payments import sync_step as sync
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
 from tests.kit.payments.histories import generate, shrink, violation
@@ -303,3 +304,15 @@ def test_a_prevented_dispute_still_replaces_a_rejected_refund_after_its_own_refu
     items = {item.key: item for item in order_problems.order_items(scenario.view)}
     assert items["refund-1"].amount.amount == 0
     assert "dispute-1-refund" in items
+
+
+def test_a_refund_at_stripe_that_replaced_a_failed_refund_reduces_an_overpayment_once():
+    replaced = "refund 200; settle_refund failed; poll; stripe_refund 200; poll"
+    items = order_problems.order_items(run(f"automatic too_much: submit; release; ship; {replaced}").view)
+    assert {item.key: item.amount.amount for item in items} == {"refund-1": 0, "overpayment-400": 400}
+
+
+def test_an_excess_that_staff_repaid_and_stripe_also_refunded_is_a_shortfall():
+    scenario = run("automatic too_much: submit; race 6 stripe_refund; clerk 1", finish=False)
+    assert scenario.oracle.repaid == {"overpayment": 600}
+    assert balance(scenario.view).shortfall == 600

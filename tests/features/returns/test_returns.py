@@ -234,3 +234,9 @@ def test_a_failed_refund_at_stripe_that_staff_paid_another_way_is_an_earlier_ref
     paid = c.SettleMoneyOwed("o1", item="external_refund-1000", note="bank transfer")
     stripe.shop.handler.execute(paid, actor="staff")
     assert settle(stripe, earlier_refunds="deduct").effect.refunded == eur(500)
+
+
+def test_a_fee_above_the_refund_is_refused(delivered):
+    with pytest.raises(CommandRefused, match=r"fee: the fee must not exceed the refund of EUR 30\.00"):
+        delivered.take_back("o1", {2: 1}, fee=3001)
+    assert delivered.amounts("refunds") == []

@@ -128,3 +128,4 @@ def test_a_store_pickup_never_goes_to_an_external_warehouse(open_shop):
     shop.submit("o1", service=Service.PICK_UP)
     shop.submit("o2", service=Service.PICK_UP, pickup_at="supplier")
     assert (shop.parcel_warehouses("o1"), shop.holds("o2"), shop.picks("supplier")) == (["staff"], ["OTHER"], [])
+    assert shop.view("o2").order.holds["OTHER"].note.startswith("warehouse supplier has its own warehouse service")

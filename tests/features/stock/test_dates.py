@@ -156,3 +156,29 @@ def test_a_new_date_for_ten_thousand_backorders_appends_one_event_and_sends_no_e
         shop.expect("PO-1", 8, cup=10_000)
         assert (shop.store.head(), shop.store.runs(), len(delay_emails(shop))) == (head + 1, jobs, 2)
         assert shop.days("first", "last") == [8, 8]
+
+
+def test_a_bundle_has_a_date_at_its_own_warehouse_although_a_later_order_needs_more_than_arrives(shop):
+    shop.buy("bundle", set=1)
+    shop.buy("later", cup=9)
+    shop.expect("first", 1, "south", cup=1)
+    shop.expect("second", 3, cup=2, pot=1)
+    assert shop.days("bundle") == [3]
+
+
+def test_a_bundle_has_no_date_at_another_warehouse_where_a_later_order_can_take_a_component(shop):
+    shop.buy("bundle", set=1)
+    shop.buy("later", cup=9)
+    shop.expect("first", 1, cup=1)
+    shop.expect("second", 2, "south", cup=2)
+    shop.expect("third", 3, "south", pot=1)
+    assert shop.days("bundle") == [None]
+
+
+def test_a_ship_complete_order_has_a_date_if_the_deliveries_cover_all_orders_exactly(shop):
+    shop.buy("pickup", cup=1, options={"service": "pick-up", "pickup_at": "north"})
+    shop.buy("older", cup=1)
+    shop.buy("complete", cup=2, options=COMPLETE)
+    shop.expect("first", 1, cup=1)
+    shop.expect("second", 2, "south", cup=3)
+    assert shop.days("complete") == [2]

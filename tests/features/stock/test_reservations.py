@@ -2,11 +2,13 @@
 
 from contextlib import closing
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from orderwright import StepResult
 from orderwright import commands as c
+from orderwright.application.commands import stock_changes
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.action_types import Operator
 from orderwright.application.orders.flag_shop_change import FlagShopChange
@@ -157,3 +159,28 @@ def test_a_pickup_gets_the_units_of_an_older_bundle_that_has_become_complete_els
         assert shop.served("pickup") == []
         shop.fill("south", **{sku: 2})
     assert shop.served("bundle", "pickup") == ["pickup"]
+
+
+def test_a_pickup_gets_the_units_of_an_older_bundle_that_has_become_complete_at_its_own_warehouse_too(shop):
+    shop.fill("south", pot=1, cup=2)
+    shop.buy("bundle", set=1, saucer=1, options={"shipping_policy": "ship-complete"})
+    shop.buy("pickup", cup=1, options={"service": "pick-up", "pickup_at": "south"})
+    shop.fill(cup=2)
+    assert shop.served("pickup") == []
+    shop.fill(pot=1)
+    assert shop.served("bundle", "pickup") == ["pickup"]
+
+
+def test_a_write_off_reads_only_the_oldest_orders_and_the_newest_ones_that_cover_it(shop, monkeypatch):
+    monkeypatch.setattr(stock_changes, "PAGE_SIZE", 1)
+    allocator = separate_worker(shop, frozenset({Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}))
+    shop.receive("cup", 3)
+    for order_id in ("oldest", "middle", "newest"):
+        shop.place_lines(order_id, CUP)
+        run(shop, allocator, order_id)
+    read_views = Mock(wraps=stock_changes.read_views)
+    monkeypatch.setattr(stock_changes, "read_views", read_views)
+    result = shop.handler.execute(c.AdjustStock("north", "cup", -1, reason="broken"), actor="staff")
+    assert result.effect.other_orders == ("newest",)
+    assert [call.args[1] for call in read_views.call_args_list] == [["oldest"], ["newest"]]
+    shop.workers.append(allocator)

@@ -64,6 +64,7 @@ def refund(**changes):
         (lambda: c.AdjustStock("north", "cup", -9, reason="broken"), "quantity", "cannot remove 9 unit.s.: only 8"),
         (lambda: c.CountStock("north", "cup", 1, at=datetime(2026, 1, 1)), "at", "needs a time zone"),  # noqa: DTZ001
         (lambda: c.CountStock("north", "cup", 1, at=datetime(2000, 1, 1, tzinfo=UTC)), "at", "31 days ago"),
+        (lambda: c.TransferStock("north", "cup", 0, destination="south", delivery="t2"), "quantity", "at least 1"),
         (lambda: c.CountStock("north", "cup", 800), "confirm", "then confirm it"),
         (lambda: c.TransferStock("north", "cup", 1, destination="north", delivery="t2"), "destination", "must differ"),
         (lambda: c.TransferStock("north", "cup", 4, destination="south", delivery="t2"), "quantity", "and 3 of them"),
@@ -81,3 +82,14 @@ def test_a_refusal_names_its_field_and_its_reason(shop, build, field, reason):
     with pytest.raises(CommandRefused, match=reason) as refusal:
         shop.do(build())
     assert (refusal.value.field, shop.store.head()) == (field, head)
+
+
+def test_a_count_that_is_older_than_the_last_one_names_its_time_as_the_field():
+    with closing(Shop()) as shop:
+        shop.fill(cup=5)
+        earlier = shop.store.now()
+        shop.advance(hours=1)
+        shop.do(c.CountStock("north", "cup", 4))
+        with pytest.raises(CommandRefused, match="a later count") as refusal:
+            shop.do(c.CountStock("north", "cup", 3, at=earlier))
+        assert (refusal.value.field, shop.stock().on_hand) == ("at", 4)

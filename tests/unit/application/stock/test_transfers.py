@@ -10,8 +10,9 @@ from orderwright import commands as c
 from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
+from orderwright.application.stock.incoming_stock import outstanding_deliveries
 from orderwright.application.stock.transfer_history import TransferHistory
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, NotFound
 from tests.kit.checker.inventory import transfers_add_up
 from tests.kit.shop.shop import Shop
 
@@ -232,3 +233,12 @@ def test_a_receipt_notices_a_concurrent_return(sent, monkeypatch):
     monkeypatch.setattr(TransferHistory, "find", return_first)
     with pytest.raises(CommandRefused, match="already put its units back"):
         receive(sent, "north", 10)
+
+
+def test_a_delivery_lists_its_outstanding_skus_until_they_have_arrived(sent):
+    announced = [c.ExpectStock("south", "cup", 10, delivery="t1")]
+    assert outstanding_deliveries(sent.handler, "t1", None) == announced
+    assert outstanding_deliveries(sent.handler, "t1", "south") == announced
+    receive(sent, "south", 10)
+    with pytest.raises(NotFound, match="no units of delivery t1 are outstanding"):
+        outstanding_deliveries(sent.handler, "t1", None)

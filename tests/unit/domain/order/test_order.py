@@ -59,7 +59,7 @@ def test_same_id_with_different_content_is_rejected() -> None:
         (an_order(replace(CUPS, quantity=0)), "at least 1"),
         (an_order(replace(CUPS, amount=-1)), "at least 1"),
         (an_order(shipping=-1), "at least 1"),
-        (an_order(total=1), "do not add up"),
+        (an_order(total=1), "^total: .* do not add up"),
         (replace(PLACED, shipping=Money(amount=499, currency="NOK")), "do not add up"),
     ],
 )

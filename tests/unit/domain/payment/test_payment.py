@@ -175,3 +175,10 @@ def _success_response(state: payments.Payment) -> payments.PaymentCommand:
     if state.open is None or state.open.fulfillment_id is None or state.open.amount is None:
         return RECORD_AUTHORIZATION
     return replace(RECORD_CAPTURE, fulfillment_id=state.open.fulfillment_id, amount=state.open.amount)
+
+
+def test_a_captured_parcel_is_not_also_recorded_as_paid_elsewhere() -> None:
+    settle = payments.SettleParcel(
+        fulfillment_id="o1+1", amount=eur(400), how="elsewhere", by="ann", note="", at=NOON, was_cancelled=True
+    )
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED, CAPTURED).when(settle).then_nothing()

@@ -7,9 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
+from orderwright.application.privacy.customer_orders import obligations
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, Incident
 from orderwright.domain.process import OrderView, StepFailed, StepRetried, Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from tests.kit.domain.example_order import make_shop, place
@@ -211,3 +212,30 @@ def test_lost_dispute_reduces_the_refundable_amount() -> None:
     assert amounts(with_refund(lost)) == {"o1+1": 499}
     with pytest.raises(CommandRefused, match=r"only EUR 4\.99"):
         with_refund(lost, amount=500)
+
+
+def accepted_as_pending(view: OrderView) -> OrderView:
+    view, _ = begin(view)
+    pending = payments.RecordRefundPending(reference="b1", at=NOON)
+    return view_after(*payments.decide(pending, view.payment), view=view)
+
+
+def test_refund_keeps_the_customer_data_only_until_it_is_paid() -> None:
+    approved = with_refund(amount=5)
+    paid, _ = respond(begin(approved)[0], outside.PaymentRefunded(reference="b1", amount=eur(5)))
+    [reason] = obligations(accepted_as_pending(approved))
+    assert reason.endswith("has a refund in progress")
+    assert list(obligations(paid)) == []
+
+
+def test_retried_refund_that_is_pending_has_no_error_code() -> None:
+    view, _ = begin(with_refund(amount=5))
+    view, _ = respond(view, outside.Refused(code="closed"))
+    share = accepted_as_pending(view).payment.refunds[1].shares["o1+1"]
+    assert (share.state, share.code) == ("pending", "")
+
+
+def test_refunded_amount_mismatch_is_an_incident() -> None:
+    view, _ = begin(with_refund(amount=5))
+    with pytest.raises(Incident, match="the gateway refunded a different amount"):
+        respond(view, outside.PaymentRefunded(reference="b1", amount=eur(6)))

@@ -1,12 +1,18 @@
 """With a single-use payment token and a single-capture gateway, one capture must cover all parcels."""
 
 import pytest
+from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import Policy
+from orderwright.domain.process import OrderView, Policy
+from orderwright.domain.process.core.context import Context
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.payments.steps import begin_capture, defer_until_payable
 from tests.kit.domain.example_order import CUPS_NORTH, captured, make_shop, place, receive_stock, restock, types
 from tests.kit.domain.simulation import Pipeline
+from tests.kit.orders import CUPS, NOON, POT, an_order, assigned, eur, units
+from tests.kit.views import authorized, handed_over, planned
 
 
 def single_use_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
@@ -83,3 +89,25 @@ def test_rejected_combined_capture_holds_the_order() -> None:
     shop.collect("o1", None)
     shop.run_until_idle()
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
+
+
+def free_cups_and_a_pot(price: int) -> OrderView:
+    """Return an order with two parcels. The first has the free cups and has shipped."""
+    placed = an_order(replace(CUPS, amount=0), replace(POT, amount=price), shipping=0)
+    return handed_over(planned(authorized(placed=placed), assigned(1, units(CUPS)), assigned(2, units(POT))))
+
+
+def test_a_free_parcel_does_not_use_the_only_capture() -> None:
+    view = handed_over(free_cups_and_a_pot(3000), 2)
+    view = replace(view, payment=replace(view.payment, one_capture=True))
+    free = begin_capture(view, JobKey("o1", Step.CAPTURE, 1), Context(now=NOON))
+    paid = begin_capture(view, JobKey("o1", Step.CAPTURE, 2), Context(now=NOON))
+    assert (free.request, paid.request.amount) == (None, eur(3000))
+
+
+@pytest.mark.parametrize(("price", "must_wait"), [(0, False), (1, True)])
+def test_a_parcel_waits_for_the_capture_of_an_earlier_one_if_any_amount_is_authorized(
+    price: int, must_wait: bool
+) -> None:
+    deferral = defer_until_payable(free_cups_and_a_pot(price), Context(now=NOON, policy=Policy(one_capture=True)))
+    assert (deferral is not None) == must_wait
