@@ -27,7 +27,7 @@ from orderwright.domain.values import Money
 class Balance:
     """An order's money at the payment provider, in minor units of the order's currency.
 
-    - `refunded`: paid out or pending at the provider, including external refunds. `refunds_owed` are only approved.
+    - `refunded`: paid out or pending at the provider, including external refunds.
     - `disputed`, `lost`: open and lost disputes.
     - `kept`: received, less approved refunds, external refunds and lost disputes.
     - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
@@ -37,7 +37,6 @@ class Balance:
 
     received: int
     refunded: int
-    refunds_owed: int
     disputed: int
     lost: int
     kept: int
@@ -67,7 +66,6 @@ def balance(view: OrderView) -> Balance:
     return Balance(
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
-        refunds_owed=sum(share.amount.amount for share in shares if share.is_unsent()),
         disputed=sum(money.amount for money in open_disputes if money.currency == currency),
         lost=lost,
         kept=kept,
