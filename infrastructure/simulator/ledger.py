@@ -8,6 +8,7 @@ process from using the same database. Other programs can still read the database
 
 import fcntl
 import sqlite3
+import weakref
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
@@ -30,6 +31,8 @@ class Ledger:
         self._db = sqlite3.connect(
             path or ":memory:", isolation_level=None, cached_statements=256, timeout=10, check_same_thread=False
         )
+        if path is None:  # in-process services have no `close`, and Python 3.13 warns about an unclosed connection
+            weakref.finalize(self, self._db.close)
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.execute("PRAGMA synchronous = FULL")
         self._db.execute("PRAGMA foreign_keys = ON")
