@@ -32,7 +32,7 @@ class Ledger:
             path or ":memory:", isolation_level=None, cached_statements=256, timeout=10, check_same_thread=False
         )
         if path is None:  # in-process services have no `close`, and Python 3.13 warns about an unclosed connection
-            weakref.finalize(self, self._db.close)
+            weakref.finalize(self, self._db.close).atexit = False  # a daemon thread may still use it at exit
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.execute("PRAGMA synchronous = FULL")
         self._db.execute("PRAGMA foreign_keys = ON")
