@@ -15,10 +15,11 @@ from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending
+from orderwright.domain.outside import AuthorizePayment, CapturePayment, Pending, Refused
 from orderwright.domain.process import Policy, steps
-from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.edits.rules import amount_due
+from orderwright.domain.process.edits.steps import conclude_surcharge
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.reconciliation.exported_payments import recorded_authorizations
 from tests.kit.shop.pipeline import step_once
@@ -461,3 +462,20 @@ def test_a_restore_does_not_take_the_recorded_payment_of_an_edit_for_a_lost_one(
     assert (shop.holds(), shop.view("o1").payment.reserved_keys) == ([], frozenset())
     shop.ship()
     assert charges(shop) == [700, TOTAL]
+
+
+def test_every_idempotency_key_of_the_payment_of_an_edit_names_the_order(open_shop):
+    shop = open_shop(None)
+    shop.reject_captures()
+    add_lid(shop, "tok_second")
+    keys = shop.view("o1").payment.surcharges[1].ended
+    assert keys == ("o1:surcharge-1:auth:1", "o1:surcharge-1:capture:1", "o1:surcharge-1:void:1")
+
+
+def test_a_late_response_does_not_change_the_captured_payment_of_an_edit(open_shop):
+    shop = open_shop(None)
+    add_lid(shop, "tok_second")
+    view = shop.view("o1")
+    capture = JobKey("o1", Step.SURCHARGE, part=1, ordinal=view.payment.surcharges[1].calls)
+    result = conclude_surcharge(view, capture, Refused(code="late"), steps.Context(now=shop.store.now()))
+    assert result.changes == ()

@@ -184,3 +184,12 @@ def test_a_write_off_reads_only_the_oldest_orders_and_the_newest_ones_that_cover
     assert result.effect.other_orders == ("newest",)
     assert [call.args[1] for call in read_views.call_args_list] == [["oldest"], ["newest"]]
     shop.workers.append(allocator)
+
+
+def test_a_hold_keeps_a_backorder_limited_to_the_warehouses_that_may_ship_it():
+    policy = Policy(sender="person", warehouse_rule=lambda _order, warehouses: warehouses[:1])
+    with closing(Shop(policy, ("north", "south"))) as shop:
+        shop.buy("o1", cup=1)
+        with shop.delaying("o1"):
+            shop.do(c.HoldOrder("o1"))
+            assert shop.stock("cup", "north").claim_of("o1").only_at == ("north",)

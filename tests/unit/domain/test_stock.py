@@ -178,3 +178,18 @@ def test_undo_restores_the_ledger_exactly(
 def _snapshot(stock: stocks.Stock) -> tuple[object, ...]:
     """Return a comparable state that includes the queue order, which dict equality ignores."""
     return stock.on_hand, stock.allocated, stock.backordered, dict(stock.allocations), list(stock.backorders.items())
+
+
+def expect_ten(received: int) -> stocks.Expect:
+    return stocks.Expect(delivery="d1", quantity=10, received=received, expected_on=NOON.date(), by="eve", at=NOON)
+
+
+@pytest.mark.parametrize("received", [10, 12])
+def test_announcing_a_delivery_that_has_fully_arrived_expects_no_units(received: int) -> None:
+    assert stocks.decide(expect_ten(received), stocks.Stock()) == []
+
+
+def test_lowering_a_delivery_to_the_units_received_leaves_none_outstanding() -> None:
+    incoming = stocks.Incoming(quantity=15, outstanding=5, expected_on=NOON.date(), origin="")
+    [event] = stocks.decide(expect_ten(received=10), stocks.Stock(on_hand=10, incoming={"d1": incoming}))
+    assert (event.quantity, event.outstanding) == (10, 0)

@@ -7,6 +7,7 @@ from datetime import UTC, timedelta
 import pytest
 
 from orderwright import commands as c
+from orderwright.application.commands.stock_command import StockBatch
 from orderwright.application.reconcile.reconciliation import reconcile_transfers
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.stock import stock_rows
@@ -242,3 +243,11 @@ def test_a_delivery_lists_its_outstanding_skus_until_they_have_arrived(sent):
     receive(sent, "south", 10)
     with pytest.raises(NotFound, match="no units of delivery t1 are outstanding"):
         outstanding_deliveries(sent.handler, "t1", None)
+
+
+def test_a_batch_with_a_refused_transfer_names_its_row_and_sends_nothing(sent):
+    cups = c.TransferStock("north", "cup", 1, destination="south", delivery="t2")
+    pots = c.TransferStock("north", "pot", 1, destination="south", delivery="t2")
+    with pytest.raises(CommandRefused, match="cannot transfer 1 unit") as refusal:
+        sent.do(StockBatch([cups, pots]))
+    assert (refusal.value.field, sent.stock("cup").on_hand) == ("pot at north", 10)

@@ -2,7 +2,10 @@
 
 import pytest
 
+from orderwright.domain.outside import PaymentState, RefundState
 from orderwright.domain.payment import DECIDER, events
+from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.payment.state import Dispute, ExternalRefund, Payment, Receipt, Refund, Share
 from tests.kit.orders import LATER, NOON, eur
 
 AUTHORIZED = (
@@ -46,3 +49,47 @@ def test_only_the_refund_of_a_rejected_payment_may_be_charged_again(code, is_aut
     refund = events.RefundedExternally(payment="pi_0", reference="re_1", amount=eur(500), at=NOON)
     payment = DECIDER.fold([AUTHORIZED[0], declined, *(AUTHORIZED if is_authorized else ()), refund])
     assert payment.external_refunds["re_1"].of_rejected == of_rejected
+
+
+def test_an_external_capture_has_the_reference_that_its_refund_needs():
+    capture = events.CapturedExternally(
+        capture_id="o1+e1+0", payment="pi_1", amount=eur(400), from_authorization=400, at=NOON
+    )
+    assert DECIDER.fold([*AUTHORIZED, capture]).receipts == {"o1+e1+0": Receipt(capture="pi_1", authorization="pi_1")}
+
+
+def refund_of(amount, state):
+    return Refund(shares={"o1+1": Share(amount=eur(amount), ordinal=1, state=state, reference="re_1")})
+
+
+@pytest.mark.parametrize(("status", "expected"), [("pending", []), ("succeeded", [events.Refunded])])
+def test_a_pending_refund_counts_as_paid_only_when_the_provider_has_paid_it(status, expected):
+    payment = Payment(refunds={1: refund_of(300, "pending")})
+    refund = RefundState(reference="re_1", amount=eur(300), status=status, ours=True)
+    state = PaymentState(reference="pi_1", captured=eur(0), capturable=0, refunds=(refund,))
+    assert [type(event) for event in differences("o1", payment, state, NOON)] == expected
+
+
+def test_an_external_refund_replaces_refused_refunds_only_up_to_its_own_amount():
+    payment = Payment(
+        refunds={1: refund_of(300, "refused"), 2: refund_of(300, "refused")},
+        external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(400), unsent=(1, 2))},
+    )
+    assert payment.replaced_refunds("EUR") == {1: 300, 2: 100}
+
+
+def test_a_lost_dispute_pays_only_the_part_of_a_refused_refund_that_no_external_refund_paid():
+    payment = Payment(
+        refunds={1: refund_of(300, "refused")},
+        external_refunds={"re_2": ExternalRefund(payment="pi_1", amount=eur(100), unsent=(1,))},
+        disputes={"dp_1": Dispute(amount=eur(900), lost=True, unsettled=frozenset({(1, "o1+1")}))},
+    )
+    assert payment.replaced_by_disputes("EUR") == {1: 200}
+
+
+def test_nothing_can_be_collected_only_after_a_lapsed_authorization_is_released():
+    lapsed = [*AUTHORIZED, events.AuthorizationExpiring(at=NOON)]
+    voided = events.Voided(key="o1:void:1", reference="v", amount=eur(1000), at=NOON)
+    assert not DECIDER.fold(lapsed).can_collect_nothing()
+    assert not DECIDER.fold([*AUTHORIZED, VOID_STARTED, voided]).can_collect_nothing()
+    assert DECIDER.fold([*lapsed, VOID_STARTED, voided]).can_collect_nothing()

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.process.core.warehouse_selection import Plan, Warehouse, plan, rank_warehouses
+from orderwright.domain.process.core.warehouse_selection import Plan, Warehouse, plan, rank_warehouses, shippable_units
 from orderwright.domain.values import Units
 from tests.kit.orders import CUPS, POT, units, waiting
 
@@ -132,3 +132,9 @@ def _shortfall(demand: list[Units], stock: dict[tuple[str, str], int], group: se
         max(0, quantity - sum(max(0, stock.get((warehouse.id, sku), 0)) for warehouse in group))
         for sku, quantity in required.items()
     )
+
+
+@pytest.mark.parametrize(("on_hand", "expected"), [(4, 4), (9, 5)])
+def test_lines_with_the_same_sku_all_count_as_shippable(on_hand: int, expected: int) -> None:
+    demand = [Units(line=1, sku="cup", quantity=3), Units(line=2, sku="cup", quantity=2)]
+    assert shippable_units(demand, {("north", "cup"): on_hand}, [NORTH]) == expected
