@@ -64,7 +64,8 @@ def build_order(
     """Return the order after `events`, whose `view` the caller may already have. Personal data needs `keys`."""
     summary = fold_order(events)
     view, promise = view or view_of(summary.order_id, events), promise or Promise()
-    placed, returnable = view.placed, returnable or Returnable()
+    placed = view.placed
+    returnable = returnable or Returnable()
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
         order_id=decode_id(summary.order_id),
@@ -108,7 +109,8 @@ def build_order(
 
 
 def _edit(view: OrderView, edit: Edit) -> OrderEdit:
-    request, removed = edit.request, as_ordered(view.placed.bundles, edit.request.units)
+    request = edit.request
+    removed = as_ordered(view.placed.bundles, request.units)
     return OrderEdit(
         number=request.number,
         status=edit.status,

@@ -81,7 +81,8 @@ def order_content(
     tracking_url: Callable[[str, str], str],
 ) -> OrderContent:
     """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number."""
-    order, placed = view.order, view.placed
+    order = view.order
+    placed = view.placed
     visible = [p for _, p in sorted(view.fulfillments.items()) if p.units and _is_visible(p)]
     parcels = [_parcel(view, parcel, tracking_url) for parcel in visible]
     backordered = by_line(backorder.units for backorder in order.backorders)

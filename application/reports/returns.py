@@ -65,7 +65,8 @@ def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
 
 
 def _rows(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[ReturnRow]:
-    event, placed = recorded.event, view.placed
+    event = recorded.event
+    placed = view.placed
     item, currency = view.returns.require(event.number), placed.total.currency
     lines = placed.lines_by_number()
     settled = event if isinstance(event, ReturnSettled) else None
