@@ -39,10 +39,17 @@ class OrderSnapshot:
     - `exported`: the order for conversion. Its `skip_reasons` are not used.
     - `reason`: completes "the order is ..." for the statuses `unpaid`, `blocked` and `ignored`, such as "on hold in the
       shop". It contains no personal data.
-    - `needs_attention`: the status is `blocked`, and only a person can change that.
+    - `needs_attention`: the status is `blocked` or `unpaid`, and only a person can change that.
+    - `payment_warnings`: why the shop may lose the payment, such as "the shop rates the risk of fraud as high". Each
+      sentence holds the unshipped goods once, until an operator decides. It contains no personal data.
+    - `changes_silently`: the order can change without a new modification time, so every poll reads it until it ships.
     - `collected`: the shop has received or authorized the payment, unlike with cash on delivery or after a void.
     - `received`: the total of all payments before refunds, or None if the platform does not record it.
-    - `refunded`: the total of all refunds. `itemized` is the part of it from refunds that name lines or shipping.
+    - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
+    - `refunded`: the total of all successful refunds. `itemized` is the part of it that pays for named units or for
+      shipping. `pending_refunds` is the total of those that have neither succeeded nor failed.
+    - `restocked`: the refunded units by line ID that staff have put back into the shop's stock. Unshipped units count
+      only if `ShopLine.refunded` includes them.
     - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
       `ShopApi.stock_includes_orders` is true, shipped units do not count.
     - `raw`: whatever the adapter needs in order to write to this order.
@@ -54,14 +61,19 @@ class OrderSnapshot:
     status: ShopStatus
     reason: str = ""
     needs_attention: bool = False
+    payment_warnings: Sequence[str] = ()
+    changes_silently: bool = False
     exported: ExportedOrder
     lines: Sequence[ShopLine]
     shipments: Sequence[Shipment] = ()
     currency: str
     collected: bool = True
     received: int | None = None
+    uncaptured: int = 0
     refunded: int = 0
     itemized: int = 0
+    pending_refunds: int = 0
+    restocked: Mapping[str, int] = field(default_factory=dict)
     reserved: Mapping[str, int] = field(default_factory=dict)
     raw: object = field(default=None, repr=False)
 
