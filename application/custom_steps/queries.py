@@ -66,7 +66,8 @@ def open_orders(store: EventReader, find_orders: OrdersWithSteps, after: str = "
 
 
 def _describe(view: OrderView, task: Task, keys: Decryptor | None) -> OrderStep:
-    run, data = task.run, None
+    run = task.run
+    data = None
     if keys and run.data:
         with suppress(msgspec.DecodeError):  # the placeholder of erased data
             data = msgspec.json.decode(keys.decrypt_note(run.data), type=dict[str, Any])

@@ -76,7 +76,9 @@ class StepOrder:
 
 def step_order(subject: StepSubject, person: Person | None, *, personal_data: bool) -> StepOrder:
     """Build the order from decrypted data. `person` is None if the customer is erased."""
-    placed, quantities, texts = subject.placed, by_line(subject.units), subject.placed.line_texts(person)
+    placed = subject.placed
+    quantities = by_line(subject.units)
+    texts = placed.line_texts(person)
     bundles = {bundle.line.number: bundle.line for bundle in placed.bundles}
     lines = [
         StepLine(

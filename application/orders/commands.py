@@ -61,6 +61,7 @@ class CancelOrder(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        """Request the cancellation. Raises `TooLate` if the request fails only because its units have shipped."""
         request = orders.RequestCancellation(
             reason=self.reason,
             note=context.encrypt(view, self.note),
@@ -82,7 +83,8 @@ class CancelOrder(OrderCommand):
         if change.events:
             return Status.TOO_LATE if change.find(orders.CancellationRefused) else Status.APPLIED
         order = change.before.order
-        already_cancelled = order.cancelling or order.cancellations > len(order.cancelled_lines)
+        was_fully_cancelled = order.cancellations > len(order.cancelled_lines)  # the latter lists the partial ones
+        already_cancelled = order.cancelling or was_fully_cancelled
         return Status.TOO_LATE if change.before.handed_over() and not already_cancelled else Status.NO_CHANGE
 
     def effect(self, change: Transition) -> Effect:
@@ -145,6 +147,7 @@ class HoldOrder(OrderCommand):
         return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        """Place the hold. The same name, reason and note repeat an existing hold, whose deadline cannot change."""
         holds = view.order.holds
         same = next((hold for hold in holds.values() if self._describes(hold, context.decrypt(hold.note))), None)
         if same is None and self.name in holds:

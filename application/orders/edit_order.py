@@ -96,6 +96,7 @@ class EditOrder(OrderCommand):
         return kept | {encode_id(line.sku) for line in lines}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        """Request the edit, with the amount that it costs and the goods that are out of stock now."""
         self._require_editable(view)
         edit = self._request(view, context, _stocked(self.new_skus(view), context))
         unshipped = open_units(view.order, view.handed_over())
@@ -114,6 +115,7 @@ class EditOrder(OrderCommand):
         return ((order_stream(view.order_id), (edit,)),)
 
     def effect(self, change: Transition) -> Effect:
+        """Preview the edit. Each refund and release is what the edit adds to those that are already due."""
         view = change.before
         [edit] = change.find(EditRequested)
         applied = editing.apply(view.order, edit, view.handed_over(), edit.at)

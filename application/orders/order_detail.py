@@ -114,7 +114,8 @@ def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -
     if as_of is None:
         return events
     check_position(store, as_of)
-    if not includes(as_of, placed := events[0]):
+    placed = events[0]
+    if not includes(as_of, placed):
         raise CommandRefused(
             f"order {decode_id(order_id)} did not exist yet at the requested time: it was placed at "
             f"{format_time(placed.recorded_at)} (event log position {placed.position})"
@@ -139,7 +140,8 @@ class OrderDetailQuery:
 
         With `as_of`, return its past state. That has no jobs, because the job queue keeps no history.
         """
-        events, keys = order_events(self.store, order_id, as_of), self.keys()
+        events = order_events(self.store, order_id, as_of)
+        keys = self.keys()
         summary = fold_order(events)
         view = view_of(order_id, _with_payers(events, keys) if personal_data else events)
         jobs = self.store.runs(order_id) if as_of is None else []
@@ -223,7 +225,8 @@ def _past(last: RecordedEvent) -> order_status.BlockingReason:
 
 
 def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
-    event, summary = recorded.event, summarize(recorded.event)
+    event = recorded.event
+    summary = summarize(event)
     if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:
         change = "closed" if isinstance(event, OrderClosed) else "outcome corrected"
         summary = f"{change}: {order_status.describe_outcome(event.outcome, order.parcel_details)}"

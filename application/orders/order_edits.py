@@ -55,7 +55,9 @@ def line_changes(view: OrderView) -> dict[int, str]:
     submitted = {line.number: line.replaces or line.number for line in view.placed.ordered_lines()}
     changes = defaultdict[int, list[str]](list)
     for edit in (edit for edit in view.order.edits if edit.status == "applied"):
-        request, removed, not_replaced = edit.request, _removed(view, edit), Counter[int]()
+        request = edit.request
+        removed = _removed(view, edit)
+        not_replaced = Counter[int]()  # by submitted line: the removed units, less those added in their place
         for units in removed:
             not_replaced[submitted[units.line]] += units.quantity
         for line in request.ordered_lines():

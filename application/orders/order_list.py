@@ -61,7 +61,8 @@ class OrderListQuery:
             )
             for order in page:
                 row = order.summary
-                row.order_id, row.customer_id = decode_id(row.order_id), names.get(row.customer_id, row.customer_id)
+                row.order_id = decode_id(row.order_id)
+                row.customer_id = names.get(row.customer_id, row.customer_id)
                 yield order
             if len(page) < PAGE:
                 return

@@ -220,7 +220,8 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
         return None
     job = min(due, key=lambda job: job.due_at)
     waited = now - job.due_at
-    step, attempts = _step(job), _attempts_suffix(job)
+    step = _step(job)
+    attempts = _attempts_suffix(job)
     if waited > OVERDUE_AFTER:
         start = f"Waiting for {format_duration(waited.total_seconds())} to {step}:"
         message = f"{start} no worker has claimed the job.{attempts}"

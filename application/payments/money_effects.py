@@ -43,7 +43,7 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
     refund = money_or_none(view, refunded)
-    if is_final:
+    if is_final:  # the order then also returns its unused checkout payments, and money in another currency
         released += sum(item.amount.amount for item in view.payment.unused if item.amount.currency == before.currency)
         refund = refund or next((due for due in refunds_due(view) if due.currency != before.currency), None)
     condition = "" if is_final else "after the rest has shipped"

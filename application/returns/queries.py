@@ -85,13 +85,13 @@ class ReturnsQuery:
 def return_entry(view: OrderView, number: int) -> ReturnEntry:
     """Describe one return of an order. Raises `CommandRefused` if it does not exist."""
     item = view.returns.require(number)
-    opened, settled, label = item.opened, item.settlement, item.label.purchased
+    opened = item.opened
+    settled = item.settlement
+    label = item.label.purchased
     bundles = view.placed.bundles
-    lines, arrived, restocked = (
-        as_ordered(bundles, opened.units),
-        by_line(item.restocked + item.written_off),
-        by_line(item.restocked),
-    )
+    lines = as_ordered(bundles, opened.units)
+    arrived = by_line(item.restocked + item.written_off)
+    restocked = by_line(item.restocked)
     for bundle in bundles:
         for counts in (arrived, restocked):
             counts[bundle.line.number] = whole = bundle.whole_in(counts)

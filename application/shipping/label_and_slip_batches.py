@@ -52,7 +52,10 @@ class PrintBatchBuilder:
     def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return the current labels of the selected parcels, each followed by its paper customs forms if possible."""
         selected, skipped, has_more = self._select(selection)
-        file, included, left_out, content = LabelFile(), [], [], b""
+        file = LabelFile()
+        included = []
+        left_out = []
+        content = b""
         for parcel in selected:
             if selection.pick_list and not parcel.view.fulfillments[parcel.number].needs_label():
                 continue  # needs no label, so the batch is complete without it
@@ -81,7 +84,9 @@ class PrintBatchBuilder:
     def forms(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return only the paper customs forms of the selected parcels."""
         selected, skipped, has_more = self._select(selection)
-        file, included, content = LabelFile(), [], b""
+        file = LabelFile()
+        included = []
+        content = b""
         for parcel in selected:
             try:
                 if self._add_forms(file, parcel):
@@ -160,7 +165,8 @@ class PrintBatchBuilder:
             waiting = list(self.pick_list.waiting(warehouse=selection.warehouse, limit=selection.limit + 1))
             requested += [(entry.order_id, entry.parcel) for entry in waiting[: selection.limit]]
             has_more = len(waiting) > selection.limit
-        found, skipped = {}, []
+        found = {}
+        skipped = []
         for order_id, requested_number in dict.fromkeys(requested):
             try:
                 view, events = load(order_id)

@@ -13,7 +13,8 @@ from orderwright.application.shipping.html_documents import HTML, render_svg_lab
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.shipping import LabelDocument
 
-PDF, ZPL = "application/pdf", "application/zpl"
+PDF = "application/pdf"
+ZPL = "application/zpl"
 LABEL_WIDTH_INCHES = 4
 MIN_PRINTER_DPI = 150  # a lower value in a PNG file is a screen default, not the label's scale
 MAX_PIXELS = 40_000_000  # an A4 page at 600 dpi fits
@@ -30,7 +31,8 @@ class LabelFile:
 
     def add(self, *labels: LabelDocument) -> None:
         """Append all labels or none. Raises `CommandRefused` if one is unreadable or needs a different type of file."""
-        media_type, parts = self.media_type, []
+        media_type = self.media_type
+        parts = []
         for label in labels:
             media_type = media_type or _FILE_TYPES[label.media_type]
             if media_type != _FILE_TYPES[label.media_type]:
@@ -57,7 +59,8 @@ def _as_pdf(label: LabelDocument) -> bytes:
 
 
 def _merge_pdfs(files: list[bytes]) -> bytes:
-    writer, output = PdfWriter(), BytesIO()
+    writer = PdfWriter()
+    output = BytesIO()
     for reader in [PdfReader(BytesIO(content)) for content in files]:
         if not reader.pages:
             raise ValueError("the PDF has no pages")
@@ -68,7 +71,8 @@ def _merge_pdfs(files: list[bytes]) -> bytes:
 
 def _png_to_pdf(content: bytes) -> bytes:
     """Store the image in black and white. Pillow would compress other modes as JPEG, which blurs barcodes."""
-    image, output = Image.open(BytesIO(content), formats=["PNG"]), BytesIO()
+    image = Image.open(BytesIO(content), formats=["PNG"])
+    output = BytesIO()
     if image.width * image.height > MAX_PIXELS:
         raise ValueError("the image is too large")
     dpi = round(image.info.get("dpi", (0, 0))[0])

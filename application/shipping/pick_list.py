@@ -65,7 +65,8 @@ class PickListQuery:
 
         With `ready`, yield the parcels that customers can collect instead of those to pick.
         """
-        keys, after = self.keys() if personal_data else REDACTED, (0, 0)
+        keys = self.keys() if personal_data else REDACTED
+        after = (0, 0)
         while limit > 0 and (
             page := self.models.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE), ready=ready)
         ):
@@ -128,7 +129,8 @@ def change_to_check(view: OrderView, number: int) -> str:
     if parcel.has_left() or parcel.stood_down:
         return ""
     if parcel.needs_repacking():
-        surplus, lacking = subtract_units(parcel.packed, parcel.units), subtract_units(parcel.units, parcel.packed)
+        surplus = subtract_units(parcel.packed, parcel.units)
+        lacking = subtract_units(parcel.units, parcel.packed)
     else:
         surplus = questioned_units(view, number, "shortage", "removal")
         lacking = questioned_units(view, number, "addition")
@@ -140,7 +142,8 @@ def change_to_check(view: OrderView, number: int) -> str:
 
 def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequence[Units] = ()) -> PickListEntry:
     """Describe a parcel. `goods` defaults to its contents."""
-    parcel, placed = view.fulfillments[number], view.order.placed
+    parcel = view.fulfillments[number]
+    placed = view.order.placed
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above
     person: Person | None = keys.decrypt_person(placed.person)

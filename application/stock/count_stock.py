@@ -90,6 +90,7 @@ class CountHistory:
     """What happened to the counted SKUs since they were counted, and to the parcels that contained them."""
 
     def __init__(self, counts: Sequence[CountStock], context: StockContext) -> None:
+        """Read the stock events since each count, and the parcels whose packed units a count may have missed."""
         self._context = context
         self._bundles = context.new_bundles(counts)
         store = context.store

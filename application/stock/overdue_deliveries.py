@@ -32,9 +32,11 @@ class OverdueDeliveries:
 
     def _item(self, row: OverdueRow) -> AttentionRow:
         if row.expected_on:
-            since, cause = start_of_day(row.expected_on + timedelta(days=1), self.zone), f"was due on {row.expected_on}"
+            since = start_of_day(row.expected_on + timedelta(days=1), self.zone)
+            cause = f"was due on {row.expected_on}"
         else:
-            since, cause = row.announced_at + MAX_TRANSIT, f"left more than {MAX_TRANSIT.days} days ago"
+            since = row.announced_at + MAX_TRANSIT
+            cause = f"left more than {MAX_TRANSIT.days} days ago"
         cancellations = [ActionName.CANCEL_DELIVERY]
         if row.is_transfer:
             cancellations = [ActionName.CANCEL_LOST_TRANSFER, ActionName.CANCEL_RETURNED_TRANSFER]

@@ -35,9 +35,14 @@ class StockQuery:
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def is_unknown(self, sku: str, *, is_supplied: bool) -> bool:
-        """Return whether no warehouse has ever received or expected an ordered SKU. For a supplier's, only now counts."""
+        """Return whether no warehouse has ever received or expected an ordered SKU.
+
+        If a supplier ships the SKU (`is_supplied`), return whether no warehouse has or expects it now.
+        """
         rows = self.levels(sku=sku)
-        return bool(rows) and not any(row.on_hand or row.incoming if is_supplied else row.known for row in rows)
+        if is_supplied:
+            return bool(rows) and not any(row.on_hand or row.incoming for row in rows)
+        return bool(rows) and not any(row.known for row in rows)
 
     def deliveries(
         self,

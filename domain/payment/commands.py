@@ -153,6 +153,7 @@ class StartCapture(PaymentCommand, frozen=True, kw_only=True):
     along: tuple[events.ParcelShare, ...] = ()
 
     def decide(self, payment: Payment) -> Events:
+        """Start the capture, unless it is done or pending. Refuse more than is authorized or has shipped."""
         if payment.is_paid(self.fulfillment_id):
             return []
         if payment.open:

@@ -1,4 +1,9 @@
-"""The state of an order's payment, rebuilt from its events."""
+"""The state of an order's payment, rebuilt from its events.
+
+An "external" capture or refund was made directly at the payment provider. A "share" is the part of one of Orderwright's
+own refunds that is paid from one capture. If a share fails, an external refund or a lost dispute can "replace" it: the
+customer then has that money, and must not get it again.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -273,6 +278,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
         """Return how much of each rejected or bounced refund, by number, an external refund or a lost dispute paid.
 
+        Such a payout can replace only the shares that were open when it was recorded (`unsent`, `unsettled`).
         With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
         """
         states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
@@ -603,6 +609,7 @@ def _apply_capture_started(payment: Payment, event: events.CaptureStarted) -> Pa
 
 
 def _apply_captured(payment: Payment, event: events.Captured) -> Payment:
+    """Record a parcel's capture. If it is the last or the only possible one, it releases the authorization's rest."""
     receipt = Receipt(capture=event.reference, authorization=payment.reference or "")
     is_final = payment.one_capture or (payment.open is not None and payment.open.last)
     took_money = event.amount.amount > 0
@@ -627,6 +634,7 @@ def _apply_void_started(payment: Payment, event: events.VoidStarted) -> Payment:
 
 
 def _apply_refund_promised(payment: Payment, event: events.RefundPromised) -> Payment:
+    """Add a refund, and give each of its shares the next job ordinal. `automatic` means that a worker approved it."""
     first = payment.refund_runs + 1
     shares = {
         share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)
@@ -724,6 +732,7 @@ def _apply_disputed(payment: Payment, event: events.Disputed) -> Payment:
 
 
 def _apply_dispute_decided(payment: Payment, event: events.DisputeDecided) -> Payment:
+    """Record the result. A lost dispute may pay any share that no operator has settled, so remember those."""
     dispute = payment.disputes[event.reference]
     unsettled = dispute.unsettled
     if event.lost:

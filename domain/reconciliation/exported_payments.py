@@ -105,7 +105,7 @@ def compare_payment(
     """
     minimum = exported.amount.amount - exported.returned
     if exported.amount == recorded.authorized.amount:
-        minimum = min(minimum, 1)
+        minimum = min(minimum, 1)  # one minor unit, which any partial capture reaches
     totals = (recorded.captured(), recorded.captured(newest))
     if exported.is_captured:
         is_plausible = any(minimum <= total <= exported.amount.amount for total in totals)

@@ -46,6 +46,7 @@ def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Co
     for number, quantity in by_line(open_units(view.order, sent)).items():
         line = lines[number]
         is_physical = not line.digital or (line.sku in stocked_skus and _replaces_download(line, lines))
+        # If the order collected more than all its other goods cost, the customer has paid for these units.
         price_of_rest = placed.total.amount - line.amount * quantity // line.quantity
         is_charged = collected > price_of_rest or number in _charged(view)
         if not (is_physical and is_charged):
@@ -73,6 +74,7 @@ def _duplicates(view: OrderView, placed: OrderPlaced) -> Iterator[Difference]:
         submitted = ordered.replaces or ordered.number
         groups[submitted, line.sku].append(line)
     for (submitted, sku), group in groups.items():
+        # The units of this SKU in one ordered product: 1, unless the product is a bundle.
         per_bundle = max(line.quantity // _as_ordered(line, lines).quantity for line in group)
         wanted = lines[submitted].quantity * per_bundle
         for verb, by_number in totals.items():

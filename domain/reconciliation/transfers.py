@@ -19,6 +19,7 @@ _DeliveryEvent = stocks.StockReceived | stocks.StockExpected | stocks.IncomingSt
 class _Totals:
     """One SKU of a transfer. `surplus` units were received under its ID without being taken from it.
 
+    `unreceived` is what the origin sent and nobody received, and must equal what the destinations have `in_transit`.
     A count at the origin after `booked_at` shows how many units have really left.
     """
 

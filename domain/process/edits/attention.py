@@ -12,6 +12,7 @@ from orderwright.domain.values import by_line
 
 
 def refused_edit_items(view: OrderView) -> Iterator[Item]:
+    """Yield the refused edits, with advice on any money that the customer has paid or authorized for them."""
     for edit in view.order.edits:
         if edit.refusal is None:
             continue

@@ -127,7 +127,10 @@ def _declares_prices(view: OrderView, change: ParcelChange, context: Context) ->
 
 
 def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> EditPlan:
-    """Cancel the edit's units, then give each parcel back those that the edited order still needs."""
+    """Cancel the edit's units, then give each parcel back those that the edited order still needs.
+
+    The units that remain `needed` get a place in a backorder queue, preferably at the warehouse that has the most.
+    """
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
     needed = allocation.split_physical_and_digital(edited.order)[0]
@@ -168,11 +171,15 @@ def _change_parcel(
     needed: Sequence[Units],
     available: Quantities,
 ) -> ParcelChange:
-    """Keep those of a parcel's `cancelled` units that can serve as `needed` ones. Their successors choose first."""
+    """Decide which of a parcel's `cancelled` units stay in it, because the edited order still needs their SKUs.
+
+    The `needed` lines that replace the cancelled ones choose first. A line's origin is the submitted line from which
+    edits derived it. A bundle completes itself from the `available` stock of the parcel's warehouse.
+    """
     placed = edited.placed
     warehouse = assignment.warehouse
     origins = editing.origins(placed)
-    free = Counter(by_sku(cancelled))
+    free = Counter(by_sku(cancelled))  # the units in the parcel that no line has taken yet
     spare = available.copy()
     gained = list[Units]()
     replaced = {origins[item.line] for item in cancelled}

@@ -60,11 +60,12 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     surcharge = view.payment.surcharges.get(edit.number)
     if not due:
         return "apply"
-    if surcharge is None:
+    if surcharge is None:  # never charge more than the amount with which the edit was requested
         return "charge" if edit.token and due <= edit.due else "payment_changed"
     if surcharge.status in {"started", "authorized"}:
         return "charge" if due <= surcharge.amount.amount else "payment_changed"
-    return "payment_failed" if surcharge.code or surcharge.status == "captured" else "payment_changed"
+    was_declined_or_too_small = surcharge.code or surcharge.status == "captured"
+    return "payment_failed" if was_declined_or_too_small else "payment_changed"
 
 
 def payment_must_wait(view: OrderView) -> bool:

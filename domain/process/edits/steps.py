@@ -36,6 +36,7 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     action = "out_of_stock" if _has_lost_stock(view, context) else edits.next_action(view)
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
+    # The customer may have paid at the checkout although the edit never used that payment. A sync finds the money.
     is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
     sync = sync_step.request_sync(view, "an edit did not use its payment", context) if is_unread else ()
     if action != "apply":

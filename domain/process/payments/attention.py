@@ -15,6 +15,7 @@ from orderwright.domain.process.payments.money_owed import wait_for_payment
 
 
 def shortfall_items(view: OrderView) -> Iterator[Item]:
+    """Yield an item if a refund at the provider or a lost dispute left the shop with less than it should keep."""
     if not (view.payment.external_refunds or view.payment.disputes):
         return
     money = balance(view)

@@ -60,6 +60,7 @@ def balance(view: OrderView) -> Balance:
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
     intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
     overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
+    # Shipped goods can also be unpaid because their capture is still to come. Only money that went back is a shortfall.
     missing = shipped.amount - (kept - repaid(view))
     taken_back = unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
@@ -203,6 +204,7 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
             credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
             due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit) + unapplied_surcharges(view)
         else:
+            # Money in another currency pays for no goods, so all of it is due that has not gone back yet.
             due = payment.captured_externally(currency) - payment.returned_credit(currency)
             due -= unexplained_external_refunds(view, currency)
         due -= sum(

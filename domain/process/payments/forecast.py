@@ -38,9 +38,9 @@ def funding(view: OrderView, value: int) -> Funding:
     """Return how the next goods are paid for. `value` is their value plus that of all goods already shipped."""
     shipped = value_handed_over(view).amount
     charged = to_charge(view, value) - to_charge(view, shipped)
-    covered = value - shipped - charged
+    paid_in_advance = value - shipped - charged
     unpaid = _shortfall(view, value) - _shortfall(view, shipped)
-    return Funding(charged=charged, prepaid=covered - unpaid, unpaid=unpaid)
+    return Funding(charged=charged, prepaid=paid_in_advance - unpaid, unpaid=unpaid)
 
 
 def to_release(view: OrderView, value: int) -> int:

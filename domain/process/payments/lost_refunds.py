@@ -49,7 +49,8 @@ def _may_repeat_a_lost_request(view: OrderView, refund: Refund) -> bool:
         return False
     if refund.approved_at > restored_at + RESUBMISSION_PERIOD:
         return False
-    # One request makes consecutive refunds at the gateway, one for each capture.
+    # One request makes consecutive refunds at the gateway, one for each capture. The sum of any consecutive refunds is
+    # the difference between two running totals.
     totals = set(accumulate(_recovered_amounts(view, request_digest=""), initial=0))
     return any(total + refund.amount() in totals for total in totals)
 

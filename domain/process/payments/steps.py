@@ -50,6 +50,7 @@ _MAX_POLL_DELAY = timedelta(hours=1)
 
 
 def begin_risk(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    """Request the fraud assessment. It runs again, under a new key, after each change to the address or the goods."""
     placed = view.placed
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
@@ -115,7 +116,7 @@ def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResul
         if due and context.now < due and view.order.to_plan():
             return StepResult(again_after=due - context.now)
     amount = pending.amount if pending and pending.amount else outstanding_value(view)
-    if ended_unseen(view, context.policy):
+    if ended_unseen(view, context.policy):  # nothing is outstanding, but the customer may have paid at the checkout
         amount = value_ordered(view, original=True)
     token = pending.token if pending else view.order.payment_token
     command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)

@@ -52,7 +52,11 @@ def compare(
 
 
 def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool) -> bool:
-    """Return whether a provider event needs no sync, because it reports the checkout or one of our own operations."""
+    """Return whether a provider event needs no sync, because it reports the checkout or one of our own operations.
+
+    The event says that the payment `reference` has captured `captured` minor units, and whether it is `closed` to
+    further captures. It is news if that is more than Orderwright has recorded, or if the order still needs the payment.
+    """
     payment = view.payment
     if reference not in payment.accepted:
         # The first authorization or hold reads the payment anyway, but only that of the current token.

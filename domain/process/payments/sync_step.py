@@ -36,6 +36,7 @@ def begin_sync(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the provider's states, unless the payment changed during the request. A missing payment is an error."""
     if not isinstance(response, outside.PaymentStates):
         raise unexpected_response(key, response)
     if key.ordinal != sync_ordinal(view):

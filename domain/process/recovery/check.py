@@ -49,6 +49,7 @@ _SIGNS_OF_A_CHANGE = (
 
 
 def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the lost calls. If a provider can no longer report them, only `orderwright recover` may continue."""
     if not isinstance(response, outside.LostCalls):
         raise unexpected_response(key, response)
     if key.ordinal != view.process.recovery.checks + 1:
@@ -62,7 +63,7 @@ def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, con
 
 
 def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Sequence[Warehouse]) -> set[str]:
-    """Return the stock streams that `record_lost_calls` needs."""
+    """Return the stock streams that `record_lost_calls` needs: those of every parcel that it may plan or ship."""
     may_plan = response.unverifiable or response.manual_labels or view.placed.service is Service.PICK_UP
     if not (response.calls or response.shipped or may_plan):
         return set()
@@ -76,7 +77,11 @@ def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Se
 def record_lost_calls(
     view: OrderView, response: outside.LostCalls, context: Context, *, erased: bool = False
 ) -> Changes:
-    """Record the lost calls, and hold the order if doubts remain. `erased` marks an erasure after the backup."""
+    """Record the calls that a database restore lost, and hold the order if doubts remain.
+
+    `erased` marks an erasure after the backup. A restore is `confirmed` if an operator has run `orderwright recover`. A
+    refund or cancellation that may already have happened waits until an operator confirms its job.
+    """
     captures = [call.key for call in response.calls if isinstance(call.answer, outside.PaymentCaptured)]
     keys = unrecorded(view, [call.key for call in response.calls], captures)
     calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]

@@ -270,7 +270,11 @@ def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
 
 
 def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCalls) -> Iterator[str]:
-    """Yield a doubt if the parcels that left may have contained other units than in `after`."""
+    """Yield a doubt if the parcels that left may have contained other units than the replay gave them.
+
+    `before` and `after` are the draft without and with the replay. A parcel's contents are confirmed if the backup has
+    them, if a lost capture equals their value, or if the parcel must have held all units.
+    """
     view = after.view
     for number in _shipped_after_a_change(before, view):
         yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"

@@ -76,7 +76,8 @@ def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Chan
 def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
     """Keep the job from sending goods that may have left, or from taking the calls of a lost parcel for its own.
 
-    A parcel that has certainly left is recorded as shipped, unless this job's own lost call can be looked up.
+    If only some goods have left, hold the order until staff report which. If all have, record the parcel as shipped,
+    unless this job's own lost call can be looked up. Return None if the job may run.
     """
     if key.step not in _DISPATCH_CALLS or is_open(view, key):
         return None

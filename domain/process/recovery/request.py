@@ -80,10 +80,10 @@ def unrecorded(view: OrderView, keys: Iterable[str], captures: Iterable[str]) ->
 
     `captures` are the keys of successful captures. One of them is also lost if its repetition was recorded as rejected.
     """
-    first = dict(_next_ordinals(view))
+    first_without_result = dict(_next_ordinals(view))
     matches = filter(None, (_KEY.fullmatch(key) for key in keys if key not in view.payment.reserved_keys))
     rejected = {key for key in captures if subject_of_key(key) in view.payment.capture_failed}
-    later = {match[0] for match in matches if int(match["ordinal"]) >= first.get(match["series"], 1)}
+    later = {match[0] for match in matches if int(match["ordinal"]) >= first_without_result.get(match["series"], 1)}
     return later | (rejected - view.payment.reserved_keys)
 
 

@@ -23,6 +23,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
         return
     lines = {line.number: line for line in view.placed.lines}
     refunded = earlier_refunds.refunded_by_line(view)
+    # Money that the customer got back without a list of goods. It covers parcels in order, as far as it goes.
     credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, parcel in parcels.items():
@@ -54,6 +55,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
 
 
 def return_items(view: OrderView) -> Iterator[Item]:
+    """Yield the returns that wait for an operator: for another label, for a decision, or for a settlement."""
     for number, item in view.returns.by_number.items():
         if item.label.error and item.outstanding():
             key = f"return-{number}-label-{item.label.calls}"

@@ -32,7 +32,7 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel, units=units)
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
     words = "Refund it." if view.is_erased else "Refund or reship it."
-    is_paid = not quantities - refundable_units(view)
+    is_paid = not quantities - refundable_units(view)  # no unit is left once the refundable ones are subtracted
     may_be_refunded = view.returns.link or earlier_refunds.unitemized(view) or earlier_refunds.refunded_in_shop(view)
     if is_paid and not may_be_refunded:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
@@ -82,6 +82,7 @@ def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advic
     show = Action(ActionName.SHOW_ORDER, view.order_id, when=refund.when)
 
     def instead(action: Action) -> tuple[Action, ...]:
+        """Return the actions with this one in place of the claims. Without a condition, it is the recommended one."""
         return (*others, action) if action.when else (action, *others)
 
     if wait := wait_for_payment(view):
@@ -146,4 +147,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
 
 def _is_captured(view: OrderView, quantities: Counter[int]) -> bool:
     """Return whether the gateway has captured these units. A replacement order does not show the original's payment."""
-    return bool(view.returns.link) or not quantities - refundable_units(view) - earlier_refunds.refunded_by_line(view)
+    if view.returns.link:
+        return True
+    uncaptured = quantities - refundable_units(view) - earlier_refunds.refunded_by_line(view)
+    return not uncaptured

@@ -1,4 +1,7 @@
-"""Calculate how many units of each order line a customer can still return, or report as lost or damaged."""
+"""Calculate how many units of each order line a customer can still return, or report as lost or damaged.
+
+Such a report is a "claim". Each claim and return reserves its units, so that none is compensated twice.
+"""
 
 from collections import Counter
 from datetime import datetime, timedelta
@@ -81,7 +84,7 @@ def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[
     for end in sorted(end for end in ends if end >= now):
         if len(deadlines) < len(returnable):
             expired = returnable - units_within_window(view, window, end + timedelta.resolution)
-            deadlines = dict.fromkeys(expired, end) | deadlines
+            deadlines = dict.fromkeys(expired, end) | deadlines  # a line keeps its earliest deadline
     return deadlines
 
 

@@ -41,6 +41,7 @@ def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepRe
 
 
 def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the carrier's response to the pending call. Ignore a response to an earlier call."""
     if key.part not in view.returns.by_number:
         raise unexpected_response(key, response)
     label = view.returns.by_number[key.part].label

@@ -1,6 +1,9 @@
 """The allocation step: split an order across warehouses, allocate stock and backorder out-of-stock units.
 
 Digital products need no stock, so the step marks them as delivered immediately.
+
+Backordered units wait in one queue per SKU. An order's "place" is the time that determines its position there. Its
+"claim" is its entry: the units that it lacks, those in stock that it reserves, and the warehouses that it can use.
 """
 
 from collections import Counter
@@ -291,7 +294,7 @@ def _route(
         available = {key: units for key, units in available.items() if not _is_excluded(view, *key)}
         if shippable_units(demand, available, warehouses, placed.bundles) < with_excluded:
             return None
-    home = next(iter(_tracked(warehouses, context)), "")
+    home = next(iter(_tracked(warehouses, context)), "")  # the warehouse at which backordered units wait
     plan = warehouse_selection.plan(demand, available, warehouses, placed.policy, home, placed.bundles)
     return None if plan.backorders and not home else plan
 

@@ -96,7 +96,7 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
         return Promise()
     if any(sku in skus or not sku for _, sku in order.excluded):
         return Promise()  # a delivery to a warehouse that refused the order would put it on hold
-    home = order.backorders[0].warehouse
+    home = order.backorders[0].warehouse  # the warehouse at which the order waits
     current = _current(supplies, skus, rules, now)
     backordered = by_sku([backorder.units for backorder in order.backorders])
     demands = {}
@@ -132,8 +132,8 @@ def next_available(needed: Mapping[str, int], supplies: Supplies, rules: Promise
     return day if _ON_HAND < day < _NEVER else None
 
 
-_ON_HAND = date.min
-_NEVER = date.max
+_ON_HAND = date.min  # the day of units that are already in stock
+_NEVER = date.max  # the day of units that no delivery covers
 
 
 class _Demand(NamedTuple):

@@ -47,6 +47,7 @@ class Progress(IntEnum):
 
 
 def progress_of(view: OrderView, number: int) -> Progress:
+    """Return how far a parcel has come. `WITHDRAWN` means that it is not being picked, but may have been packed."""
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.open is not None or parcel.handed_over or parcel.pick:
         return Progress.LOCKED
