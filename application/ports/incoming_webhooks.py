@@ -12,6 +12,8 @@ from msgspec import Struct
 
 SERVICES = "services"
 """The `service` of webhooks that use Orderwright's own service protocol."""
+SHOP_ORDER = "shop order"
+"""The `kind` of a connected shop's webhooks."""
 IDEMPOTENCY_KEY_PATTERN = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
 """The format of an idempotency key: order ID, optional parcel number, and operation."""
 

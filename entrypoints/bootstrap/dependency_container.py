@@ -34,16 +34,22 @@ class Runtime:
     Methods marked `@once` return a shared object. All other factories create a new one on each call.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, *, parent: "Runtime | None" = None) -> None:
         exit_stack = self._exit_stack = ExitStack()
         self.settings = settings
         self.storage = Storage(settings, exit_stack)
-        self.monitoring = Monitoring(settings, exit_stack)
-        self.messaging = Messaging(settings, self.storage, exit_stack)
+        if parent is None:
+            self.monitoring = Monitoring(settings, exit_stack)
+            self.messaging = Messaging(settings, self.storage, exit_stack)
+            self.live_settings = LiveSettings(settings, self.storage, exit_stack)
+            self.breakers = BreakerFactory(settings, self.storage, self.live_settings)
+        else:
+            self.monitoring = parent.monitoring
+            self.messaging = parent.messaging
+            self.live_settings = parent.live_settings
+            self.breakers = parent.breakers
         self.broker_admin = BrokerAdmin(self.messaging.broker)
         self.coordination = Coordination(settings, self.storage, exit_stack)
-        self.live_settings = LiveSettings(settings, self.storage, exit_stack)
-        self.breakers = BreakerFactory(settings, self.storage, self.live_settings)
         self.gateway = Gateway(settings, exit_stack)
         self.webhooks = Webhooks(settings, self.storage, exit_stack)
         self.outgoing_webhooks = OutgoingWebhooks(settings, self.storage, self.coordination)
@@ -66,12 +72,20 @@ class Runtime:
         """Register a callback to run on close."""
         self._exit_stack.callback(close)
 
+    def with_own_pools(self) -> "Runtime":
+        """Create a runtime for one role of this process, so that it neither waits for nor delays the others' queries.
+
+        It closes with this one, and shares what is never held for long: the metrics and the tracer, the wake-up
+        publisher, the live settings and the circuit breakers' pool.
+        """
+        return self._exit_stack.enter_context(Runtime(self.settings, parent=self))
+
     def heartbeat(self, process_type: str, child: int = 0) -> Heartbeat | NullHeartbeat:
         """Create the process's heartbeat file for liveness checks. It is removed on close."""
         directory = self.settings.runtime_dir
         if directory is None:
             return NullHeartbeat()
-        ready_s = WEB_READY_S if process_type == "web" else READY_S
+        ready_s = WEB_READY_S if process_type in {"web", "customer-page"} else READY_S
         name = f"{process_type}-{child}" if child else process_type
         heartbeat = Heartbeat(directory, name, live_s=self.settings.stuck_s, ready_s=ready_s)
         self.on_close(heartbeat.close)

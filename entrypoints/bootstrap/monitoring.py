@@ -23,7 +23,7 @@ from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from prometheus_client import CollectorRegistry
+    from prometheus_client.registry import Collector, CollectorRegistry
 
     from orderwright.application.intake.accept import TraceSubmissions
     from orderwright.application.ports.alerts import AlertMailer, DailyStats
@@ -42,14 +42,23 @@ class Monitoring:
         self._registry: CollectorRegistry | None = None
 
     def serve_metrics(self, process_type: str, heartbeat: HeartbeatPort) -> HeartbeatPort:
-        """Listen on `metrics_address`, if set. Return the heartbeat for the process to use. Raises `Misconfigured`."""
+        """Listen on `metrics_address`, if set. Return the heartbeat for the role to use. Raises `Misconfigured`.
+
+        The roles of one process share the port.
+        """
         if not self._settings.metrics_address:
             return heartbeat
         from orderwright.infrastructure.monitoring.metrics_server import HeartbeatMetrics, metrics_server
 
-        host, ports = parse_metrics_address(self._settings.metrics_address)
-        self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
+        if self._registry is None:
+            host, ports = parse_metrics_address(self._settings.metrics_address)
+            self._registry = self._exit_stack.enter_context(metrics_server(host, ports))
         return HeartbeatMetrics(heartbeat, process_type, self._registry)
+
+    def export(self, collector: "Collector") -> None:
+        """Add further metrics to those that `serve_metrics` serves."""
+        if self._registry is not None:
+            self._registry.register(collector)
 
     def worker_telemetry(self) -> Telemetry:
         """Create the worker's instrumentation. It includes metrics only after `serve_metrics`."""

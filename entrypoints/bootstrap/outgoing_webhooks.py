@@ -57,8 +57,6 @@ class OutgoingWebhooks:
         return WebhookSender(dependencies, leases, heartbeat or NullHeartbeat(), self._settings.grace_s)
 
     def _client_factory(self) -> "Callable[[str], WebhookClient]":
-        from orderwright.infrastructure.outgoing_webhook_client import HttpWebhookClient
-
         try:
             allowed = [ip_network(text) for text in self._settings.webhook_allowed_networks.split()]
         except ValueError as error:
@@ -66,4 +64,11 @@ class OutgoingWebhooks:
                 f"webhook_allowed_networks: {error}; the value must be a space-separated list of IP addresses or "
                 "networks, such as 10.1.0.0/16"
             ) from None
-        return lambda url: HttpWebhookClient(url, allowed)
+
+        def open_client(url: str) -> WebhookClient:
+            """Import the HTTP library only once there is an endpoint."""
+            from orderwright.infrastructure.outgoing_webhook_client import HttpWebhookClient
+
+            return HttpWebhookClient(url, allowed)
+
+        return open_client

@@ -14,7 +14,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.doctor.installation import simulated_services
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.incoming_webhooks import WebhookEvent, WebhookSource
+from orderwright.application.ports.incoming_webhooks import SHOP_ORDER, WebhookEvent, WebhookSource
 from orderwright.application.ports.shop_store import ShopStore
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import ShopApi
@@ -35,7 +35,6 @@ from orderwright.infrastructure.shops.platforms import PLATFORMS
 from orderwright.workers.shop_sync import ShopSync
 
 Sleep = Callable[[float], object]
-WEBHOOK_KIND = "shop order"
 
 
 def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Sleep = time.sleep) -> ShopConnector:
@@ -114,7 +113,7 @@ def webhook_sources(runtime: Runtime) -> Iterator[tuple[str, WebhookSource]]:
 
 def _parse_webhook(name: str, platform: Platform, body: bytes) -> WebhookEvent | None:
     order = "" if platform.is_ping(body) else platform.order_in_webhook(body)
-    return WebhookEvent(service=name, id=order, kind=WEBHOOK_KIND, about=order) if order else None
+    return WebhookEvent(service=name, id=order, kind=SHOP_ORDER, about=order) if order else None
 
 
 def _settings(runtime: Runtime, name: str) -> ShopSettings:

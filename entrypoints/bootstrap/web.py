@@ -16,6 +16,8 @@ from orderwright.infrastructure.postgres.web_users import WebUsers
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
 
+    from prometheus_client.registry import Collector
+
     from orderwright.application.intake.accept import Intake
 
 
@@ -57,9 +59,16 @@ def api_backend(runtime: Runtime, *, has_pipeline_settings: bool = True) -> Back
 
 
 def metrics_application(runtime: Runtime) -> "WSGIApplication":
-    """The application only reads the database. It needs neither the broker nor the master key."""
+    """Build the application that serves only the pipeline metrics."""
     from prometheus_client import CollectorRegistry, make_wsgi_app
 
+    registry = CollectorRegistry()
+    registry.register(pipeline_collector(runtime))
+    return make_wsgi_app(registry)
+
+
+def pipeline_collector(runtime: Runtime) -> "Collector":
+    """The collector only reads the database. It needs neither the broker nor the master key."""
     from orderwright.infrastructure.monitoring.pipeline_metrics import PipelineCollector, PipelineState
 
     store, projections = runtime.storage.store(), runtime.storage.projections()
@@ -78,9 +87,7 @@ def metrics_application(runtime: Runtime) -> "WSGIApplication":
             shops=store.shops.health(),
         )
 
-    registry = CollectorRegistry()
-    registry.register(PipelineCollector(read, runtime.storage.outbox()))
-    return make_wsgi_app(registry)
+    return PipelineCollector(read, runtime.storage.outbox())
 
 
 @once

@@ -42,6 +42,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     report,
     returns,
     rules,
+    run,
     settings_commands,
     shops,
     simulator,
@@ -72,6 +73,7 @@ PANELS = {
         "report",
     ),
     "Processes": (
+        "run",
         "worker",
         "relay",
         "projector",

@@ -26,27 +26,28 @@ EXPOSURE_WARNING = (
     "warning: other machines can reach the dashboard. Remote users must sign in (orderwright users add), and their\n"
     "passwords are sent unencrypted unless a reverse proxy provides TLS (docs/how-to/dashboard.md)"
 )
+Host = Annotated[
+    str,
+    typer.Option(
+        help="address to listen on; the server uses plain HTTP, so put a reverse proxy in front of it for HTTPS"
+    ),
+]
+PortFile = Annotated[Path | None, typer.Option(help="file to which the server writes its port number after it starts")]
 
 
 @command(app, "web", settings={"grace_s": WORKER_OPTIONS["grace_s"]})
 def web(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     components: Annotated[
-        str,
+        list[str],
         typer.Option(
-            "--serve", help="what to serve, comma-separated: webhooks, dashboard, api, metrics; or only customer"
+            "--serve",
+            help="what to serve, comma-separated or repeated: webhooks, dashboard, api, metrics; or only customer",
         ),
-    ] = "webhooks",
-    host: Annotated[
-        str,
-        typer.Option(
-            help="address to listen on; the server uses plain HTTP, so put a reverse proxy in front of it for HTTPS"
-        ),
-    ] = "127.0.0.1",
+    ] = ["webhooks"],  # noqa: B006 - Typer shows the default, and nothing changes it
+    host: Host = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 8080,
-    port_file: Annotated[
-        Path | None, typer.Option(help="file to which the server writes its port number after it starts")
-    ] = None,
+    port_file: PortFile = None,
     *,
     workers: Annotated[
         int, typer.Option(min=1, max=64, help="number of server processes that share the port; each can use one core")
@@ -61,9 +62,10 @@ def web(  # noqa: PLR0913 - one parameter per option
     from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, build_web_process
 
     available = {canonical_name(name): name for name in MOUNT_FACTORIES}
-    requested = dict.fromkeys(canonical_name(name.strip()) for name in components.split(",") if name.strip())
+    listed = ",".join(components)
+    requested = dict.fromkeys(canonical_name(name.strip()) for name in listed.split(",") if name.strip())
     if not requested or requested.keys() - available.keys():
-        raise Usage(f"--serve {components!r}: expected a comma-separated list of {', '.join(available)}")
+        raise Usage(f"--serve {listed!r}: expected a comma-separated list of {', '.join(available)}")
     names = [available[name] for name in requested]
     address = (
         Address(host=host, port=port, descriptor=child[1])
@@ -78,9 +80,7 @@ def web(  # noqa: PLR0913 - one parameter per option
             tune_gc()  # for large batches of orders
         if child:
             return process
-        _print_addresses(cli, process, host, has_api="api" in names, in_dev=with_parent)
-        if "customer" in names:
-            cli.echo(f"customer's page: port {process.port}; links start with {runtime.settings.customer_url}")
+        print_addresses(cli, process, names, host=host, in_dev=with_parent)
         if workers == 1:
             return process
         return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
@@ -88,9 +88,13 @@ def web(  # noqa: PLR0913 - one parameter per option
     return serve(cli, "web", create_process, with_parent=with_parent, child=child[0] if child else 0)
 
 
-def _print_addresses(cli: Cli, process: "WebProcess", host: str, *, has_api: bool, in_dev: bool) -> None:
+def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: str, in_dev: bool) -> None:
+    """Print where the named applications are served, and warn if other machines can reach them without TLS."""
     from orderwright.application.loopback import is_loopback
 
+    if "customer" in names:
+        cli.echo(f"customer's page: port {process.port}; links start with {cli.settings.customer_url}")
+    has_api = "api" in names
     for url in process.startup_links():
         cli.echo(f"dashboard URL: {url}")
         if has_api:
@@ -114,4 +118,4 @@ def has_web_extra() -> bool:
 def require_web_extra() -> None:
     """Raise `Misconfigured` unless the `web` extra is installed."""
     if not has_web_extra():
-        raise Misconfigured("`orderwright web` needs more packages: pip install 'orderwright[web]'")
+        raise Misconfigured("the web server needs more packages: pip install 'orderwright[web]'")

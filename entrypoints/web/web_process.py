@@ -146,7 +146,10 @@ MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
 
 
 class WebProcess:
-    """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished."""
+    """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished.
+
+    /healthz also fails unless `are_roles_ready`, which covers the other roles of the process.
+    """
 
     def __init__(
         self,
@@ -156,11 +159,12 @@ class WebProcess:
         grace_s: float,
         heartbeat: HeartbeatPort,
         database: DatabaseCheck | None = None,
+        are_roles_ready: Callable[[], bool] = lambda: True,
     ) -> None:
         self._database = database
         self._tasks = [task for task in (database, *(mount.task for mount in mounts)) if task is not None]
         self._server = Server(
-            _with_trace_context(_dispatcher(mounts, self._is_ready)),
+            _with_trace_context(_dispatcher(mounts, lambda: self._is_ready() and are_roles_ready())),
             address,
             grace_s=grace_s,
             heartbeat=heartbeat,
@@ -201,7 +205,13 @@ class WebProcess:
 
 
 def build_web_process(
-    runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort, startup_key: str = ""
+    runtime: Runtime,
+    names: Sequence[str],
+    address: Address,
+    *,
+    heartbeat: HeartbeatPort,
+    startup_key: str = "",
+    are_roles_ready: Callable[[], bool] = lambda: True,
 ) -> WebProcess:
     """Create the web process for the named applications. Raise `Misconfigured` if one cannot be served."""
     if "customer" in names and len(names) > 1:
@@ -215,7 +225,14 @@ def build_web_process(
     # The metrics report a database outage, so they must stay reachable during one.
     needs_database = any(mount.prefix != METRICS_PATH for mount in mounts)
     database = DatabaseCheck(runtime.maintenance.ping) if needs_database else None
-    return WebProcess(mounts, address, grace_s=runtime.settings.grace_s, heartbeat=heartbeat, database=database)
+    return WebProcess(
+        mounts,
+        address,
+        grace_s=runtime.settings.grace_s,
+        heartbeat=heartbeat,
+        database=database,
+        are_roles_ready=are_roles_ready,
+    )
 
 
 def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIApplication":

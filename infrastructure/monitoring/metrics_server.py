@@ -4,6 +4,7 @@ import errno
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cache
 
 import structlog
 from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
@@ -47,12 +48,7 @@ class HeartbeatMetrics:
         self._heartbeat = heartbeat
         self._beat_at = time.monotonic()
         self._reached_at = float("-inf")
-        age = Gauge(
-            "orderwright_heartbeat_age_seconds", "Time since the main loop last ran.", ["role"], registry=registry
-        )
-        ready = Gauge(
-            "orderwright_process_ready", "Whether the process can reach its dependencies.", ["role"], registry=registry
-        )
+        age, ready = _heartbeat_gauges(registry)
         age.labels(role).set_function(lambda: time.monotonic() - self._beat_at)
         ready.labels(role).set_function(lambda: time.monotonic() - self._reached_at <= READY_S)
 
@@ -61,3 +57,13 @@ class HeartbeatMetrics:
         if reached:
             self._reached_at = self._beat_at
         self._heartbeat.beat(reached=reached, at=at)
+
+
+@cache
+def _heartbeat_gauges(registry: CollectorRegistry) -> tuple[Gauge, Gauge]:
+    """Register the gauges once, because all roles of a process share them."""
+    age = Gauge("orderwright_heartbeat_age_seconds", "Time since the main loop last ran.", ["role"], registry=registry)
+    ready = Gauge(
+        "orderwright_process_ready", "Whether the process can reach its dependencies.", ["role"], registry=registry
+    )
+    return age, ready

@@ -85,6 +85,8 @@ class AlertWorker:
         if time.monotonic() >= self._next_scan_at:
             self.run_once()
             self._next_scan_at = time.monotonic() + SCAN_INTERVAL_S
+        elif not self._store_reachable:
+            self._check_leadership()  # or the role would not be ready again before the next scan
         self._heartbeat.beat(reached=self._store_reachable)
         return HEARTBEAT_INTERVAL_S
 

@@ -7,10 +7,11 @@ change later.
 
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.incoming_webhooks import WebhookEvent
+from orderwright.application.ports.incoming_webhooks import SHOP_ORDER, WebhookEvent
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime, shops
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
+    Endpoint,
     application,
     provider_endpoint,
     service_endpoint,
@@ -20,15 +21,24 @@ from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
 
-__all__ = ["create_webhooks"]
+__all__ = ["create_webhooks", "signed_endpoints"]
 
 
-def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
-    """Create the endpoints that have a secret, and the inbox processor. Raise `Misconfigured` if none has."""
+def signed_endpoints(runtime: Runtime) -> dict[str, Endpoint]:
+    """Create the endpoints that have a signing secret, by path."""
     endpoints = {f"/{name}": provider_endpoint(source) for name, source in runtime.webhooks.sources().items()}
     if (secrets := runtime.webhooks.service_secrets()) is not None:
         endpoints["/services"] = service_endpoint(secrets)
-    endpoints |= {f"/shops/{name}": provider_endpoint(source) for name, source in shops.webhook_sources(runtime)}
+    if runtime.settings.shops:
+        from orderwright.entrypoints.bootstrap import shops
+
+        endpoints |= {f"/shops/{name}": provider_endpoint(source) for name, source in shops.webhook_sources(runtime)}
+    return endpoints
+
+
+def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
+    """Create the endpoints' application and the inbox processor. Raise `Misconfigured` if no endpoint has a secret."""
+    endpoints = signed_endpoints(runtime)
     if not endpoints:
         raise Misconfigured(
             f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, to verify signatures "
@@ -37,7 +47,9 @@ def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor
     inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
 
     def store(event: WebhookEvent) -> None:
-        if event.kind == shops.WEBHOOK_KIND:
+        if event.kind == SHOP_ORDER:
+            from orderwright.entrypoints.bootstrap import shops
+
             shops.progress(runtime).wake(event.service, event.about)
         else:
             inbox.add(event)

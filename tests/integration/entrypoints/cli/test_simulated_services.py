@@ -106,7 +106,7 @@ def test_one_simulated_warehouse_is_enough_to_refuse(url):
     "command",
     [
         *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "shop-sync", "dev"),
-        *("web --port 0", "dev --sync-shops", "shops sync main", "shops sync main --dry-run"),
+        *("run --port 0", "web --port 0", "dev --sync-shops", "shops sync main", "shops sync main --dry-run"),
     ],
 )
 def test_every_process_refuses_before_it_connects(url, command):

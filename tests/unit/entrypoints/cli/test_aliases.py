@@ -64,3 +64,11 @@ def test_serve_accepts_former_and_current_values(monkeypatch):
     former, current = (call.args[1] for call in build_web_process.call_args_list)
     assert former == current
     assert len(current) == 2
+
+
+def test_a_repeated_serve_option_serves_every_value(monkeypatch):
+    build_web_process = MagicMock()
+    monkeypatch.setattr("orderwright.entrypoints.web.web_process.build_web_process", build_web_process)
+    monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
+    assert CliRunner().invoke(app, ["web", "--serve", "dashboard,metrics", "--serve", "webhooks"]).exit_code == 0
+    assert build_web_process.call_args.args[1] == ["dashboard", "metrics", "webhooks"]

@@ -1,0 +1,155 @@
+"""`orderwright run`: every role and the web servers in one process."""
+
+import os
+from collections.abc import Collection
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from orderwright.domain.errors import OrderwrightError
+from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, WithParent, exit_on_thread_error
+from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.exit_codes import FAILED, OK, error_message, exit_code
+from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
+from orderwright.entrypoints.cli.web import Host, PortFile, print_addresses, require_web_extra
+from orderwright.entrypoints.process_tuning import raise_open_file_limit
+
+if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap import Runtime
+    from orderwright.entrypoints.role_group import RoleGroup
+
+DASHBOARD_PORT = 8080
+CUSTOMER_PORT = 8083
+OPEN_FILES = 65_536  # the worker alone would raise the limit only for its own calls
+
+
+@command(app, "run", settings=WORKER_OPTIONS)
+def run(  # noqa: PLR0913 - one parameter per option
+    cli: Cli,
+    *,
+    host: Host = "127.0.0.1",
+    port: Annotated[
+        int,
+        typer.Option(
+            help="port for the dashboard, the API and incoming webhooks; 0 picks a free port", min=0, max=65535
+        ),
+    ] = DASHBOARD_PORT,
+    customer_port: Annotated[
+        int, typer.Option(help="port for the customer's page, which is served if customer_url is set", min=0, max=65535)
+    ] = CUSTOMER_PORT,
+    port_file: PortFile = None,
+    without: Annotated[
+        list[str] | None, typer.Option(hidden=True, help="for `dev` and `demo`: omit web, shop-sync or alerts")
+    ] = None,
+    with_parent: WithParent = False,
+) -> int:
+    """Run a whole installation in one process.
+
+    Runs the worker, relay, projector, intake, dead-letter consumer and webhook sender, and serves the dashboard, the
+    API and incoming webhooks. Also synchronizes shops if one is configured, sends alerts if alert_mail is set, and
+    serves the customer's page on its own port if customer_url is set. It never starts the simulator.
+
+    If a role fails, the process names it, stops the others and exits with an error. Several of these processes, and
+    further workers, can share a database.
+    """
+    omitted = without or []
+    if "web" not in omitted:
+        require_web_extra()
+    from orderwright.entrypoints.role_group import RoleGroup
+
+    with stopping() as stopper, cli.runtime() as runtime:
+        if with_parent:
+            stop_with_parent()
+        runtime.gateway.refuse_harmful_simulation()
+        raise_open_file_limit(OPEN_FILES)
+        roles = RoleGroup(runtime)
+        _add_background_roles(roles, runtime, omitted=omitted)
+        if "web" not in omitted:
+            _add_main_server(cli, roles, runtime, host=host, port=port, port_file=port_file, in_dev=with_parent)
+            if runtime.settings.customer_url:
+                _add_customer_server(cli, roles, runtime, host=host, port=customer_port)
+        stopper.on_stop(roles.stop)
+        with exit_on_thread_error():
+            finished = roles.run()
+        code = _report_outcome(cli, roles, finished=finished)
+        if roles.running():
+            os._exit(code)  # closing the connections could hang as those roles do; crash recovery resumes their work
+    return code
+
+
+def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Collection[str]) -> None:
+    """Add the roles that serve no requests. The worker has its own pools, so that no other role can starve it.
+
+    The webhook sender always runs, because endpoints are added without a restart. Without one, it only polls their
+    table on a shared connection.
+    """
+    from orderwright.entrypoints.bootstrap import processes
+
+    settings = runtime.settings
+    runtime.maintenance.require_schema()
+    roles.add("worker", lambda heartbeat: processes.step_worker(runtime.with_own_pools(), heartbeat=heartbeat))
+    roles.add("relay", lambda heartbeat: processes.relay(runtime, heartbeat=heartbeat))
+    roles.add("intake", lambda heartbeat: processes.intake_process(runtime, heartbeat=heartbeat))
+    if settings.shops and "shop-sync" not in omitted:
+        from orderwright.entrypoints.bootstrap import shops
+
+        roles.add("shop-sync", partial(shops.process, runtime))
+
+    roles.add("projector", lambda heartbeat: processes.projector(runtime, heartbeat=heartbeat), stops_last=True)
+    roles.add(
+        "dlq-consumer", lambda heartbeat: processes.dead_letter_consumer(runtime, heartbeat=heartbeat), stops_last=True
+    )
+    roles.add("webhook-sender", runtime.outgoing_webhooks.sender, stops_last=True)
+    if settings.alert_mail and "alerts" not in omitted:
+        from orderwright.entrypoints.bootstrap.doctor import alert_worker
+
+        roles.add("alerts", partial(alert_worker, runtime), stops_last=True)
+
+    if settings.metrics_address:
+        from orderwright.entrypoints.bootstrap.web import pipeline_collector
+
+        runtime.monitoring.export(pipeline_collector(runtime))
+
+
+def _add_main_server(  # noqa: PLR0913 - the parts of the address
+    cli: Cli, roles: "RoleGroup", runtime: "Runtime", *, host: str, port: int, port_file: Path | None, in_dev: bool
+) -> None:
+    """Add the dashboard, the API and, if a signing secret is set, incoming webhooks. /healthz covers all roles."""
+    from orderwright.entrypoints.web.incoming_webhooks import signed_endpoints
+    from orderwright.entrypoints.web.server import Address
+    from orderwright.entrypoints.web.web_process import build_web_process
+
+    names = ["dashboard", "api"]
+    if signed_endpoints(runtime):
+        names.append("webhooks")
+    address = Address(host=host, port=port, port_file=port_file)
+    build = partial(build_web_process, runtime.with_own_pools(), names, address, are_roles_ready=roles.is_ready)
+    server = roles.add("web", lambda heartbeat: build(heartbeat=heartbeat))
+    print_addresses(cli, server, names, host=host, in_dev=in_dev)
+
+
+def _add_customer_server(cli: Cli, roles: "RoleGroup", runtime: "Runtime", *, host: str, port: int) -> None:
+    """Add the customer's page. It has its own pools, because anyone on the internet can send it requests."""
+    from orderwright.entrypoints.web.server import Address
+    from orderwright.entrypoints.web.web_process import build_web_process
+
+    build = partial(build_web_process, runtime.with_own_pools(), ["customer"], Address(host=host, port=port))
+    server = roles.add("customer-page", lambda heartbeat: build(heartbeat=heartbeat))
+    print_addresses(cli, server, ["customer"], host=host, in_dev=False)
+
+
+def _report_outcome(cli: Cli, roles: "RoleGroup", *, finished: bool) -> int:
+    """Name the roles that failed or did not stop. Return the exit code that the failed role's own command would."""
+    if running := roles.running():
+        cli.echo(f"orderwright: these roles did not stop within grace_s: {', '.join(running)}")
+    if roles.failure is None:
+        return OK if finished else FAILED
+    name, error = roles.failure
+    if isinstance(error, OrderwrightError):
+        cli.echo(f"orderwright: the {name} role failed: {error_message(error)}")
+        return exit_code(error)
+    cli.echo(f"orderwright: the {name} role failed with {type(error).__name__}; see the stack trace in the log")
+    return FAILED

@@ -1,0 +1,150 @@
+"""Run several roles, such as the worker and the relay, in the threads of one process.
+
+Each role keeps the heartbeat file and the metric label that it has as a separate process, so probes and alert rules
+need not know how the roles are deployed.
+
+Shutdown has two stages, which together take at most `grace_s`. The roles that accept or create work stop first. The
+roles that follow the event log stop last, so that they still see the last events and can answer the last requests.
+
+A role is never restarted inside the process, because it may have left shared objects in an unknown state. If one
+ends, the others shut down, and the process exits with an error for its supervisor, such as systemd.
+"""
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+import structlog
+
+from orderwright.application.diagnostics.heartbeat_probes import READY_S, Heartbeat, HeartbeatPort, NullHeartbeat
+from orderwright.domain.errors import OrderwrightError
+
+if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap import Runtime
+
+log = structlog.get_logger()
+
+FIRST_STAGE_SHARE = 0.75  # of `grace_s`; a worker waits up to half of it for its calls
+
+
+class Stoppable(Protocol):
+    """The main loop of a role. `run` blocks until `stop` is called, and returns False if shutdown timed out."""
+
+    def run(self) -> bool | None: ...
+
+    def stop(self) -> None: ...
+
+
+Process = TypeVar("Process", bound=Stoppable)
+
+
+class _Readiness:
+    """A `HeartbeatPort` decorator that remembers when a role last reached its dependencies."""
+
+    def __init__(self, heartbeat: HeartbeatPort) -> None:
+        self._heartbeat = heartbeat
+        self._reached_at = float("-inf")
+
+    def beat(self, *, reached: bool, at: float | None = None) -> None:
+        if reached:
+            self._reached_at = time.monotonic() if at is None else at
+        self._heartbeat.beat(reached=reached, at=at)
+
+    def is_ready(self) -> bool:
+        return time.monotonic() - self._reached_at <= READY_S
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Role:
+    process: Stoppable
+    thread: threading.Thread
+    heartbeat_file: Heartbeat | NullHeartbeat
+    readiness: _Readiness
+    stops_last: bool
+
+
+class RoleGroup:
+    """The roles of one process. Add all of them before `run`. Any thread may call `stop`, also before `run`.
+
+    After `run`, `failure` holds the name and the error of the first role that failed.
+    """
+
+    def __init__(self, runtime: "Runtime") -> None:
+        self._runtime = runtime
+        self._roles: dict[str, _Role] = {}
+        self._stopping = threading.Event()
+        self._finished: list[str] = []
+        self.failure: tuple[str, BaseException] | None = None
+
+    def add(self, name: str, create: Callable[[HeartbeatPort], Process], *, stops_last: bool = False) -> Process:
+        """Create a role with its own heartbeat, and return it."""
+        heartbeat_file = self._runtime.heartbeat(name)
+        readiness = _Readiness(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
+        process = create(readiness)
+        self._roles[name] = _Role(
+            process=process,
+            thread=threading.Thread(target=self._run_role, args=[name, process], name=name, daemon=True),
+            heartbeat_file=heartbeat_file,
+            readiness=readiness,
+            stops_last=stops_last,
+        )
+        return process
+
+    def is_ready(self) -> bool:
+        """Return whether every role has recently reached its dependencies, and the shutdown has not begun."""
+        return not self._stopping.is_set() and all(role.readiness.is_ready() for role in self._roles.values())
+
+    def running(self) -> list[str]:
+        """Return the names of the roles that have started and not ended."""
+        return [name for name, role in self._roles.items() if role.thread.is_alive()]
+
+    def stop(self) -> None:
+        """Request a graceful shutdown."""
+        self._stopping.set()
+
+    def run(self) -> bool:
+        """Run until `stop` is called or a role fails. Return whether every role finished its work in time."""
+        roles = list(self._roles.values())
+        for role in roles:
+            role.thread.start()
+        log.info("roles started", roles=list(self._roles))
+        self._stopping.wait()
+
+        began_at = time.monotonic()
+        grace_s = self._runtime.settings.grace_s
+        for role in roles:
+            role.heartbeat_file.drain()
+        _stop_roles([role for role in roles if not role.stops_last], deadline=began_at + FIRST_STAGE_SHARE * grace_s)
+        _stop_roles(roles, deadline=began_at + grace_s)
+        return len(self._finished) == len(roles)
+
+    def _run_role(self, name: str, process: Stoppable) -> None:
+        try:
+            finished = process.run()
+        except BaseException as error:  # noqa: BLE001 - even SystemExit must not end only this thread
+            self._fail(name, error)
+            return
+        if not self._stopping.is_set():
+            self._fail(name, OrderwrightError("it ended without a request to stop"))
+        elif finished is False:
+            log.warning("role stopped with unfinished work", role=name)
+        else:
+            log.info("role stopped", role=name)
+            self._finished.append(name)
+
+    def _fail(self, name: str, error: BaseException) -> None:
+        if self.failure is None:
+            self.failure = (name, error)
+        self.stop()
+        log.critical("role failed; stopping the process", role=name, exc_info=error)
+
+
+def _stop_roles(roles: Sequence[_Role], *, deadline: float) -> None:
+    """Stop the roles together, and wait for them until the deadline on the monotonic clock."""
+    for role in roles:
+        if role.thread.is_alive():
+            role.process.stop()
+    for role in roles:
+        role.thread.join(max(0.0, deadline - time.monotonic()))
