@@ -1,4 +1,4 @@
-"""Parse the dates and times that users type. Values without a UTC offset are in the shop's time zone."""
+"""Parse the dates, times and durations that users type. Times without a UTC offset are in the shop's time zone."""
 
 import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
@@ -6,6 +6,7 @@ from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from orderwright.domain.errors import CommandRefused
 
 _AGE = re.compile(r"(\d{1,6})(s|m|min|h|d)")
+_DURATION = re.compile(r"([0-9]{1,8}(?:\.[0-9]+)?) ?(s|m|min|h|d)")
 _UNITS = {"s": "seconds", "m": "minutes", "min": "minutes", "h": "hours", "d": "days"}
 _MAX_DATE_LENGTH = len("2026-11-23")
 
@@ -40,6 +41,14 @@ def parse_time_of_day(text: str, zone: tzinfo, *, field: str | None = None) -> d
     if len(text.strip()) <= _MAX_DATE_LENGTH and not is_age(text):
         raise CommandRefused(f"{text.strip()} needs a time of day, as in {text.strip()}T06:00", field=field)
     return at
+
+
+def parse_seconds(text: str) -> float:
+    """Parse a duration with a unit, such as `15m` or `1.5h`, into seconds. Raises `ValueError`."""
+    duration = _DURATION.fullmatch(text.strip())
+    if duration is None:
+        raise ValueError(f"{text[:40]!a} is not a duration such as 90s, 15m, 2h or 30d")
+    return timedelta(**{_UNITS[duration[2]]: float(duration[1])}).total_seconds()
 
 
 def is_age(text: str) -> bool:

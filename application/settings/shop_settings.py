@@ -5,9 +5,11 @@ from typing import Annotated, Literal, Self
 from pydantic import BaseModel, ConfigDict, Field, SecretStr, model_validator
 from pydantic_core import PydanticCustomError
 
+from orderwright.application.settings.durations import IN_SECONDS
+
 ShopName = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]{0,31}$")]
 SHOP_SECRETS = ("key", "secret", "token", "webhook_secret")
-Interval = Annotated[float, Field(ge=0.1, le=86_400)]
+Interval = Annotated[float, Field(ge=0.1, le=86_400), IN_SECONDS]
 
 
 class ShopSettings(BaseModel):
@@ -28,7 +30,7 @@ class ShopSettings(BaseModel):
     safety_stock: Annotated[int, Field(ge=0, le=1_000_000)] = 0
     poll_s: Interval = 30.0
     stock_interval_s: Interval = 120.0
-    timeout_s: Annotated[float, Field(ge=0.1, le=120)] = 30.0
+    timeout_s: Annotated[float, Field(ge=0.1, le=120), IN_SECONDS] = 30.0
     ship_statuses: Annotated[tuple[str, ...], Field(min_length=1)] = ("processing",)
     keys_in_url: bool = False
     location: str = ""

@@ -23,6 +23,7 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
+from orderwright.application.settings.durations import IN_DAYS, IN_SECONDS
 from orderwright.application.settings.shipping_label_settings import Centimeters, Grams, ProductSettings, SenderSettings
 from orderwright.application.settings.shop_settings import SHOP_SECRETS, ShopName, ShopSettings, validate_prefixes
 from orderwright.application.settings.warehouse_settings import (
@@ -57,11 +58,11 @@ ALIASES = {
 }
 """Names from earlier releases, mapped to the current names. Both are accepted."""
 
-Seconds = Annotated[float, Field(ge=1e-6, le=10_000_000)]
+Seconds = Annotated[float, Field(ge=1e-6, le=10_000_000), IN_SECONDS]
 """A duration. Less than a microsecond would round to zero."""
-CallSeconds = Annotated[float, Field(ge=0.001, le=10_000_000)]
+CallSeconds = Annotated[float, Field(ge=0.001, le=10_000_000), IN_SECONDS]
 """A call timeout. No service responds in less than a millisecond."""
-LivenessSeconds = Annotated[float, Field(ge=0.05, le=10_000_000)]
+LivenessSeconds = Annotated[float, Field(ge=0.05, le=10_000_000), IN_SECONDS]
 """A liveness timeout. Below the minimum, even healthy processes would be presumed dead."""
 Count = Annotated[int, Field(ge=1, le=100_000)]
 Fraction = Annotated[float, Field(gt=0, le=1)]
@@ -265,7 +266,7 @@ class Settings(BaseModel):
         description="highest price of a label, in minor units of the rate's currency; the default depends on the "
         "currency and the value of the goods",
     )
-    easypost_rate_wait_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
+    easypost_rate_wait_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
         3600.0, description="how long a label without an acceptable rate waits for carriers that failed to quote"
     )
     easypost_label_size: Annotated[str, Field(pattern=r"^([0-9.]{1,5}[xX][0-9.]{1,5})?$")] = Field(
@@ -288,7 +289,9 @@ class Settings(BaseModel):
     parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
         None, description="default length, width and height of a parcel"
     )
-    label_retention_days: Annotated[int, Field(ge=1, le=3650)] = Field(90, description="how long label files are kept")
+    label_retention_days: Annotated[int, Field(ge=1, le=3650), IN_DAYS] = Field(
+        90, description="how long label files are kept"
+    )
     mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{URL}|{FACTORY})?$")] = Field(
         "",
         description="email provider: smtps://user@host, none, https://... or package.module:factory; defaults to "
@@ -313,8 +316,8 @@ class Settings(BaseModel):
         description="keys for links to the customer's page, separated by spaces, each at least 32 characters; links "
         "are signed with the first key and verified with any key",
     )
-    customer_link_days: int = Field(
-        90, ge=1, le=3650, description="days after an order, its returns and its refunds end until its link expires"
+    customer_link_days: Annotated[int, Field(ge=1, le=3650), IN_DAYS] = Field(
+        90, description="days after an order, its returns and its refunds end until its link expires"
     )
     customer_cancellation: bool = Field(
         False,  # noqa: FBT003 - the default value
@@ -381,7 +384,7 @@ class Settings(BaseModel):
         description="per-process directory for the heartbeat that `orderwright health` reads; if unset, no "
         "heartbeat is written",
     )
-    visibility_timeout_s: Annotated[int, Field(ge=1, le=3600)] = Field(
+    visibility_timeout_s: Annotated[int, Field(ge=1, le=3600), IN_SECONDS] = Field(
         30, description="time before an unacknowledged message is redelivered (pgmq:// only)"
     )
     log_format: Literal["auto", "pretty", "json"] = Field(
@@ -473,7 +476,7 @@ class Settings(BaseModel):
         description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "
         "customer for another method) or cancel",
     )
-    payment_poll_interval_s: Annotated[float, Field(ge=1, le=900)] = Field(
+    payment_poll_interval_s: Annotated[float, Field(ge=1, le=900), IN_SECONDS] = Field(
         60.0,
         description="how often workers poll the payment provider's events; at least 600 after an hour without an event",
     )
@@ -481,11 +484,11 @@ class Settings(BaseModel):
         3 * 86_400.0, description="how long a customer has to update a declined payment method"
     )
     backorder_wait_s: Seconds = Field(30 * 86_400.0, description="how long a backorder waits for stock")
-    consolidation_window_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
+    consolidation_window_s: Annotated[float, Field(ge=0, le=86_400), IN_SECONDS] = Field(
         0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
     )
-    return_window_days: int = Field(
-        30, ge=0, le=36_500, description="days after delivery in which goods can be returned"
+    return_window_days: Annotated[int, Field(ge=0, le=36_500), IN_DAYS] = Field(
+        30, description="days after delivery in which goods can be returned"
     )
     assume_delivered_after_s: Seconds = Field(
         14 * 86_400.0,
@@ -578,8 +581,8 @@ def load(
     environment = os.environ if environment is None else environment
     values: dict[str, Any] = {}
     origins = dict.fromkeys(Settings.model_fields, "default")
-    named = file or environment.get(f"{PREFIX}CONFIG")
-    path = Path(named or FILE)
+    named = named_file(file, environment)
+    path = named or Path(FILE)
     for origin, layer in (
         (str(path), _from_file(path, must_exist=bool(named))),
         ("environment", _from_environment(environment)),
@@ -602,6 +605,12 @@ def load(
     for name, problem in _likely_mistakes(settings, values):
         warn(f"{name} ({origins[name]}): {problem}")
     return settings, origins
+
+
+def named_file(file: Path | None, environment: Mapping[str, str] = os.environ) -> Path | None:
+    """Return the settings file that `--config` or else the environment names, if any."""
+    named = file or environment.get(f"{PREFIX}CONFIG")
+    return Path(named) if named else None
 
 
 def _parse_collections(layer: dict[str, Any], origin: str) -> None:
@@ -703,6 +712,11 @@ def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[s
     return {
         f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
     }
+
+
+def is_secret(name: str) -> bool:
+    """Return whether a setting is masked in output and can be read from the file that `<name>_file` names."""
+    return name in _secret_files().values()
 
 
 def _secret_files() -> dict[str, str]:

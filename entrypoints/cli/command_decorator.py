@@ -10,7 +10,7 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.application.time_input import parse_seconds
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli import exit_codes
 from orderwright.entrypoints.cli.help_classes import Command
@@ -36,7 +37,20 @@ PASSWORD = re.compile(r"//[^@;]*:[^@;]+@|password\s*=\s*\S", re.IGNORECASE)
 def setting(name: str, kind: type, description: str, env: str) -> Any:  # noqa: ANN401 - an annotation for typer
     """Build the annotation of an option that overrides a setting from the environment or the settings file."""
     option = typer.Option(name, help=f"{description} (env {env})", rich_help_panel=PANEL, show_default=False)
+    if env.endswith("_S"):
+        option.parser = _parse_duration
+        option.metavar = "DURATION"
     return Annotated[kind | None, option]
+
+
+def _parse_duration(text: str) -> float:
+    """Parse a number of seconds, or a duration with a unit."""
+    with suppress(ValueError):
+        return float(text)
+    try:
+        return parse_seconds(text)
+    except ValueError as error:
+        raise typer.BadParameter(str(error)) from None
 
 
 MinPosition = Annotated[
