@@ -41,6 +41,13 @@ def python() -> Finding:
     return Finding(check="python", state="ok" if supported else "fail", why=platform.python_version())
 
 
+def required_settings(missing: Sequence[str]) -> Iterator[Finding]:
+    """List all missing settings in one finding. It only warns, because `doctor` may lack the workers' settings."""
+    if missing:
+        fix = "add them to the settings file (docs/reference/settings.md), or create one with `orderwright init`"
+        yield Finding(check="required settings", state="warn", why=f"missing: {'; '.join(missing)}", fix=fix)
+
+
 def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
     """Check that the external services are reachable and accept the configured credentials."""
     if health.gateway_services:
@@ -86,7 +93,7 @@ def _gateway(health: ServiceProbe, url: str | None) -> Finding:
             check="gateway",
             state="warn",
             why="the setting gateway_url is not set, so no worker can start with this configuration",
-            fix="set ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
+            fix="set the required settings above, or ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
     error = health.gateway_error()
     if error:

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.process_config import settings_of
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind
+    from orderwright.infrastructure.gateways.missing_settings import missing_settings
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.messaging.admin import broker_definitions
     from orderwright.infrastructure.messaging.wakeups import QUEUES
@@ -36,6 +37,7 @@ __all__ = [
     "export_schemas",
     "is_local_host",
     "migration_sql",
+    "missing_settings",
     "outbox_writer",
     "processes",
     "service_protocol",
@@ -47,6 +49,7 @@ __getattr__ = loader(
     __name__,
     {
         "infrastructure.embedded.shared_server": ("stop_left_behind",),
+        "infrastructure.gateways.missing_settings": ("missing_settings",),
         "infrastructure.postgres.web_users": ("WebUsers",),
         "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),

@@ -47,7 +47,10 @@ def health_checks(
     return Checks(
         verify_all=verify_all,
         simulated_services=lambda: installation.simulated_services(runtime.gateway.simulated_services()),
-        services=lambda: installation.services(runtime.gateway, settings.gateway_url),
+        services=lambda: [
+            *installation.required_settings(runtime.gateway.missing_settings()),
+            *installation.services(runtime.gateway, settings.gateway_url),
+        ],
         etcd=lambda: etcd.examine(runtime.coordination.cluster()),
         database=lambda: installation.database(
             storage.diagnosis(), storage.pooler, embedded=embedded, durable_storage=settings.durable_storage

@@ -15,6 +15,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.missing_settings import missing_settings
 from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures
 
 if TYPE_CHECKING:
@@ -54,6 +55,35 @@ class Gateway:
 
         self.refuse_harmful_simulation()
         return build_router(self._settings, self._exit_stack, bindings, shipments)
+
+    def missing_settings(self) -> list[str]:
+        """Describe each required setting that has no value, with its valid values."""
+        missing = [f"{setting.name} ({setting.choices})" for setting in missing_settings(self._settings)]
+        # If only the master key is missing, the encryption check of `doctor` reports it.
+        if missing and self._settings.database_url and not self._settings.master_key:
+            missing.append("master_key (in production, a key from `orderwright customers master-key`)")
+        return missing
+
+    def require_settings(self) -> None:
+        """Raise `Misconfigured`, listing every missing setting, if a worker cannot start without one of them."""
+        if any(setting.stops_worker for setting in missing_settings(self._settings)):
+            raise self._missing_settings_error()
+
+    def check_offline(self) -> None:
+        """Raise `Misconfigured` if any setting is missing or an adapter refuses its settings. This makes no request."""
+        from orderwright.infrastructure.gateways.adapter_selection import build_router
+
+        if self.missing_settings():
+            raise self._missing_settings_error()
+        build_router(self._settings, self._exit_stack)
+        if self._settings.alert_mail:
+            mail = providers.selected("mail", self._settings)
+            if mail is None or mail.alert_mailer is None:
+                raise Misconfigured("`alert_mail` needs an SMTP server in `mail_service`")
+            mail.alert_mailer(AdapterContext(self._settings, self._exit_stack))
+
+    def _missing_settings_error(self) -> Misconfigured:
+        return Misconfigured("\n  ".join(["these required settings are missing:", *self.missing_settings()]))
 
     @once
     def simulated_services(self) -> "SimulatedServices":

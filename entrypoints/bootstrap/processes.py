@@ -65,6 +65,8 @@ def step_worker(
     heartbeat: HeartbeatPort | None = None,
 ) -> WorkerProcess:
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
+    if gateways is None:
+        runtime.gateway.require_settings()
     log_durability(runtime.storage.durability())
     check_business_rules(runtime.settings)
     steps, inbox = set(steps), None

@@ -43,6 +43,14 @@ class CallLimit(Struct, frozen=True, kw_only=True):
     timeout_s: float
 
 
+class MissingSetting(Struct, frozen=True):
+    """A required setting without a value, and its valid values. Without `stops_worker`, a worker still starts."""
+
+    name: str
+    choices: str
+    stops_worker: bool = True
+
+
 class PaymentFeatures(Struct, frozen=True, kw_only=True):
     """The limits and abilities of a payment provider. The defaults describe a custom payment service.
 
@@ -94,6 +102,7 @@ class Provider(Struct, frozen=True, kw_only=True):
 
     - `is_url_scheme`: whether the setting holds a URL that starts with `name`.
     - `build`: builds the adapter, or raises `Misconfigured`.
+    - `missing`: yields the settings that the provider requires and that have no value.
     - `is_live`: whether the settings hold a key that spends real money. It makes no request.
     - `is_simulated`: whether the settings point at a local fake of the provider. It makes no request.
     - `mode`: returns "test", "live" or "" if the provider has no modes. It raises if the provider is unusable.
@@ -109,6 +118,7 @@ class Provider(Struct, frozen=True, kw_only=True):
     service: Literal["payment", "carrier", "mail", "risk", "warehouse"]
     is_url_scheme: bool = False
     build: Callable[[AdapterContext], Any]
+    missing: Callable[[Settings], Iterable[MissingSetting]] = lambda _settings: ()
     is_live: Callable[[Settings], bool] = lambda _settings: False
     is_simulated: Callable[[Settings], bool] = lambda _settings: False
     mode: Callable[[AdapterContext], str] = lambda _context: ""

@@ -1,5 +1,6 @@
 """Describe EasyPost to the shared code."""
 
+from collections.abc import Iterator
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
@@ -13,6 +14,7 @@ from orderwright.infrastructure.gateways.provider import (
     MAX_CONNECTIONS,
     AdapterContext,
     CallLimit,
+    MissingSetting,
     Provider,
     ProviderWebhooks,
     WebhookReader,
@@ -59,19 +61,33 @@ def _build(context: AdapterContext) -> "EasyPostCarrier":
     )
 
 
+def _missing(settings: Settings) -> Iterator[MissingSetting]:
+    if settings.easypost_api_key is None:
+        yield MissingSetting("easypost_api_key", "the API key of your EasyPost account, EZAK... or EZTK...")
+    if "" in settings.warehouse_services:
+        choices = "manual if your staff ship the parcels, an https:// URL or package.module:factory"
+        yield MissingSetting("warehouse_service", choices)
+    for warehouse_id in _warehouses_without_sender(settings):
+        choices = "a table with the sender's name, street, city, region, postal_code, country and phone"
+        yield MissingSetting(f"ship_from.{warehouse_id}", choices, stops_worker=False)
+
+
 def _is_live(settings: Settings) -> bool:
     """Count every key as a production key, unless it has the prefix of a test key. Older keys have no prefix."""
     key = settings.easypost_api_key
     return key is not None and not key.get_secret_value().startswith("EZTK")
 
 
-def _check_sender_addresses(context: AdapterContext) -> str | None:
-    settings = context.settings
-    missing = [
+def _warehouses_without_sender(settings: Settings) -> list[str]:
+    return [
         warehouse.id
         for warehouse in settings.warehouses
         if warehouse.id not in settings.ship_from and not warehouse.buys_labels
     ]
+
+
+def _check_sender_addresses(context: AdapterContext) -> str | None:
+    missing = _warehouses_without_sender(context.settings)
     return f"ship_from has no address for warehouse {', '.join(missing)}" if missing else None
 
 
@@ -95,6 +111,7 @@ EASYPOST = Provider(
     name="easypost",
     service="carrier",
     build=_build,
+    missing=_missing,
     is_live=_is_live,
     mode=lambda context: _build(context).client.check(),
     check=_check_sender_addresses,

@@ -1,8 +1,10 @@
 """Describe SMTP to the shared code."""
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, Provider
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, MissingSetting, Provider
 
 if TYPE_CHECKING:
     from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
@@ -30,6 +32,15 @@ def _build(context: AdapterContext) -> "SmtpNotifier":
     return smtp
 
 
+def _missing(settings: Settings) -> Iterator[MissingSetting]:
+    if not settings.mail_from:
+        yield MissingSetting("mail_from", "the sender of emails, such as Shop <orders@shop.example>")
+    user = settings.mail_service.partition("://")[2].rpartition("@")[0]
+    # The adapter refuses a password in the URL, with its own advice.
+    if user and ":" not in user and not settings.mail_password:
+        yield MissingSetting("mail_password", "the SMTP password of the user in mail_service")
+
+
 def _alert_mailer(context: AdapterContext) -> "AlertMailer":
     from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
 
@@ -51,6 +62,7 @@ SMTP = Provider(
     service="mail",
     is_url_scheme=True,
     build=_build,
+    missing=_missing,
     check=lambda context: _build(context).check(),
     # Mail servers reply slowly and allow few connections.
     call_limit=lambda settings: CallLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s),

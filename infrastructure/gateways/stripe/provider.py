@@ -15,6 +15,7 @@ from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.provider import (
     MAX_CONNECTIONS,
     AdapterContext,
+    MissingSetting,
     PaymentFeatures,
     Provider,
     ProviderWebhooks,
@@ -43,6 +44,11 @@ def _build(context: AdapterContext) -> "StripeGateway":
     )
     context.exit_stack.callback(gateway.close)
     return gateway
+
+
+def _missing(settings: Settings) -> "Iterator[MissingSetting]":
+    if settings.stripe_secret_key is None:
+        yield MissingSetting("stripe_secret_key", "the API key of your Stripe account, sk_... or rk_...")
 
 
 def _is_live(settings: Settings) -> bool:
@@ -96,6 +102,7 @@ STRIPE: Provider = Provider(
     name="stripe",
     service="payment",
     build=_build,
+    missing=_missing,
     is_live=_is_live,
     is_simulated=lambda settings: is_loopback_url(settings.stripe_url) and not _is_live(settings),
     mode=lambda context: _build(context).check(),

@@ -123,10 +123,11 @@ def test_second_signal_exits_immediately(
         assert worker.stop(number).code == code
 
 
-def test_worker_requires_a_gateway_url(program: Program) -> None:
+def test_worker_lists_all_missing_settings(program: Program) -> None:
     result = program.call("worker")
     assert result.code == 3
-    assert "neither `gateway_url` nor" in result.err
+    assert "payment_service (stripe, " in result.err
+    assert "risk_service (none, rules, " in result.err
 
 
 def test_unmigrated_database_error_suggests_migrate_up(standalone: Program, empty_database: str) -> None:

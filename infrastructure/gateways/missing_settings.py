@@ -1,0 +1,35 @@
+"""Find all missing settings at once, so that an operator does not learn of one more at each start."""
+
+from collections.abc import Iterator
+
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.infrastructure.gateways import providers
+from orderwright.infrastructure.gateways.provider import MissingSetting
+
+_CUSTOM = "an https:// URL or package.module:factory"
+_BUILT_IN_CHOICES = {
+    "payment_service": "stripe",
+    "carrier_service": "easypost, manual",
+    "mail_service": "smtps://user@host, none",
+    "risk_service": "none, rules",
+}
+
+
+def missing_settings(settings: Settings) -> Iterator[MissingSetting]:
+    """Yield each setting that is unset although every installation, or another setting's value, requires it."""
+    for name, choices in _BUILT_IN_CHOICES.items():
+        if not getattr(settings, name) and not settings.gateway_url:
+            yield MissingSetting(name, f"{choices}, {_CUSTOM}; or set gateway_url")
+    for provider in providers.PROVIDERS:
+        if provider.is_selected(settings):
+            yield from provider.missing(settings)
+    if settings.carrier_service == "manual" and "" in settings.warehouse_services:
+        yield MissingSetting("warehouse_service", "manual, because staff buy the labels", stops_worker=False)
+    if settings.customer_url and not settings.customer_link_keys:
+        yield MissingSetting("customer_link_keys", "a key from `openssl rand -hex 32`, for the links to customer_url")
+    for name, shop in settings.shops.items():
+        has_credentials = shop.token or (shop.key and shop.secret)
+        if not has_credentials:
+            yield MissingSetting(
+                f"shops.{name}", "key and secret; see docs/how-to/connect-a-shop.md", stops_worker=False
+            )
