@@ -92,6 +92,8 @@ class CancelOrder(OrderCommand):
         units = self._requested(view)
         pending = by_line(view.order.cancelling_units)
         owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
+        if view.process.shop.is_unpaid():
+            owed = 0
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
         return replace(
             money_effects.of_cancellation(view, units, is_final=is_final),

@@ -124,6 +124,7 @@ class EditOrder(OrderCommand):
         value = value_remaining(edited).amount
         refunded_earlier = to_refund(view, before) if view.order.cancelled or view.order.edits else 0
         refunded = money_or_none(view, to_refund(view, value) - refunded_earlier)
+        owed = non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -142,7 +143,7 @@ class EditOrder(OrderCommand):
             released=money_or_none(view, to_release(view, value) - to_release(view, before)),
             refunded=refunded,
             refund_condition="after the rest has shipped" if refunded else "",
-            owed=money_or_none(view, non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)),
+            owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),
             revision=edits.revision(view),

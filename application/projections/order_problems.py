@@ -30,14 +30,14 @@ ROUTINE_EVENTS = frozenset(
         *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
-        *(ShopOrderRead, ParcelReported, CommentAdded),
+        *(ParcelReported, CommentAdded),
         *(custom_steps.CustomStepsPlanned, custom_steps.CustomStepStarted),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }
 )
 """An order that has only these events never needs attention."""
 ROUTINE_BY_CONTENT = frozenset[type[Any]](
-    {StepSucceeded, custom_steps.CustomStepReturned, custom_steps.CustomStepSignaled}
+    {StepSucceeded, ShopOrderRead, custom_steps.CustomStepReturned, custom_steps.CustomStepSignaled}
 )
 """The events whose fields `is_routine` reads."""
 
@@ -46,6 +46,8 @@ def is_routine(envelope: EventEnvelope) -> bool:
     """Return whether the event is part of normal processing, so that its order need not be checked for problems."""
     if envelope.kind is StepSucceeded:
         return not envelope.event.email_rejection()
+    if envelope.kind is ShopOrderRead:
+        return not envelope.event.uncaptured
     if envelope.kind in ROUTINE_BY_CONTENT:
         return bool(envelope.event.outcome != "refused")
     return envelope.kind in ROUTINE_EVENTS

@@ -51,15 +51,22 @@ class Draft:
             return refusal
         return None
 
-    def conflict(self, description: str, *, once: bool = False, is_shipped: bool = False) -> None:
+    def conflict(
+        self, description: str, *, once: bool = False, is_shipped: bool = False, is_payment_in_doubt: bool = False
+    ) -> None:
         """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data."""
         earlier = self.view.process.shop.conflicts
         if once and any(conflict.description == description for conflict in earlier):
             return
         name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
-        self.record(
-            ShopConflictDetected(description=description, hold=name, is_shipped=is_shipped, at=self.context.now)
+        conflict = ShopConflictDetected(
+            description=description,
+            hold=name,
+            is_shipped=is_shipped,
+            is_payment_in_doubt=is_payment_in_doubt,
+            at=self.context.now,
         )
+        self.record(conflict)
         if name:
             self.hold(name)
 

@@ -11,22 +11,23 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import ReleaseOrder
-from orderwright.application.shops import details, lines, refunds, shipments
+from orderwright.application.shops import details, lines, refunds, restocks, restored_orders, shipments
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased, ShippingAddressChanged
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, parcel_stock
-from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopRefundRecorded
-from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
+from orderwright.domain.returns import ReturnRequested
+from orderwright.domain.values import Money
 
-ENDED = frozenset({"cancelled", "refunded", "trashed"})
 _BUSY = "edited in the shop while another change is in progress"
 
 
@@ -34,7 +35,8 @@ class SyncResult(NamedTuple):
     """The order after the command, and the next write to the shop: a parcel's `report`, or else `complete`.
 
     `uncounted` holds, by SKU, the units that the shop's order has and Orderwright's has not. `is_other_order` means
-    that the shop's ID now names another order.
+    that the shop's ID now names another order, and `is_restored` that the cancelled order needs a successor.
+    `is_left_open` means that nothing has shipped, will ship or is owed, but the shop's order is still open.
     """
 
     view: OrderView
@@ -43,6 +45,8 @@ class SyncResult(NamedTuple):
     complete: bool = False
     uncounted: Mapping[str, int] = MappingProxyType({})
     is_other_order: bool = False
+    is_restored: bool = False
+    is_left_open: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,13 +54,13 @@ class SyncShopOrder(OrderCommand):
     """Apply what changed in the shop since the last read. `order` is None if the shop no longer has the order.
 
     `written` is a parcel whose report the shop has just confirmed, and `incident` something unexpected that a write
-    caused. `results` receives the result of each attempt.
+    caused. `successor` is the order that continues this cancelled one. `results` receives the result of each attempt.
     """
 
     operation = "shop-sync"
     records = (
         *(CancellationRequested, EditRequested, ShippingAddressChanged, HandedOver),
-        *(HoldPlaced, HoldReleased, ShopRefundRecorded),
+        *(HoldPlaced, HoldReleased, ShopRefundRecorded, ReturnRequested),
     )
     reads_new_stock = True
     links_replacements = True
@@ -67,6 +71,7 @@ class SyncShopOrder(OrderCommand):
     shop_sends_emails: bool
     written: int = 0
     incident: str = ""
+    successor: OrderView | None = field(default=None, repr=False)
     results: list[SyncResult] = field(default_factory=list)
 
     def stock_streams(self, view: OrderView) -> set[str]:
@@ -84,7 +89,13 @@ class SyncShopOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         last_read = view.process.shop.last_read
-        if self.order is not None:
+        if last_read and last_read.successor:
+            result = SyncResult(view, ())
+        elif last_read and self.successor:
+            draft = Draft(view, last_read, context)
+            restored_orders.pass_on_payment(draft, self.successor)
+            result = SyncResult(draft.view, draft.changes)
+        elif self.order is not None:
             before = last_read or first_read(view, self.order, self.shop)
             result = self._sync(Draft(view, before, context), self.order)
         elif last_read:
@@ -110,6 +121,8 @@ class SyncShopOrder(OrderCommand):
         if cause:
             draft.conflict(f"the order cannot be read from the shop: {cause}", once=True)
             return SyncResult(draft.view, draft.changes)
+        if _is_restored(draft, order) and restored_orders.can_continue(draft, order, self.options):
+            return SyncResult(draft.view, draft.changes, uncounted=order.reserved, is_restored=True)
 
         draft.update_read(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
         lines.check_cancellations(draft)
@@ -124,14 +137,24 @@ class SyncShopOrder(OrderCommand):
 
         missing = _missing_units(draft, order)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
-        if is_done_here and missing and not money_owed(draft.view):  # the refund of money owed may remove the units
+        is_settled = (
+            refunds.unsettled_debt(draft.view) <= 0
+        )  # otherwise that item asks staff to change the shop's order
+        if is_done_here and missing and is_settled:
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
             draft.conflict(
                 f"nothing is left to ship, but the shop still expects {goods}; remove them or end the order there",
                 once=True,
             )
         complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
-        return SyncResult(draft.view, draft.changes, report, complete, uncounted=missing & Counter(order.reserved))
+        return SyncResult(
+            draft.view,
+            draft.changes,
+            report,
+            complete,
+            uncounted=missing & Counter(order.reserved),
+            is_left_open=is_done_here and is_settled and not missing and not has_shipped_all,
+        )
 
     def _confirm_write(self, draft: Draft) -> None:
         """Report a conflict if a write had an unexpected result, or if the shop does not show the written parcel."""
@@ -157,10 +180,18 @@ class SyncShopOrder(OrderCommand):
         if original and order.status not in ENDED:
             details.follow_address(draft, order, original)
         shipments.follow_shipments(draft, order, is_first_read=is_first_read)
-        if order.status in ENDED and draft.last_read.status not in ENDED:
+        if _is_ended_after_shipment(draft, order):
+            reason = f"{order.status} in the shop, although a part of it has shipped"
+        elif order.status in ENDED:
             _end(draft, order)
+        restocks.follow_restocks(draft, order)
+        refunds.follow_payment(draft, order)
         if not (reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
             refunds.record_refunds(draft, order)
+        elif order.refunded > draft.view.process.shop.refunded:  # a new reason renews a hold that was released
+            reason += f", and {format_money(Money(amount=order.refunded, currency=order.currency))} is refunded"
+        if not reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft.view, order):
+            reason = "being refunded in the shop"
         _follow_status(draft, reason)
         draft.update_read(status=order.status, reason=reason)
 
@@ -178,10 +209,26 @@ def _missing_from_shop(draft: Draft) -> SyncResult:
     return SyncResult(draft.view, draft.changes)
 
 
+def _is_restored(draft: Draft, order: OrderSnapshot) -> bool:
+    """Return whether the shop has reopened an ended order, and again expects units that are cancelled here."""
+    return draft.last_read.status in ENDED and order.status not in ENDED and bool(_missing_units(draft, order))
+
+
+def _is_ended_after_shipment(draft: Draft, order: OrderSnapshot) -> bool:
+    """Return whether staff cancelled or trashed a partly shipped order without refunding its other units.
+
+    Such an order is held instead of cancelled, because no successor could continue it if staff restore it.
+    """
+    if order.status not in {"cancelled", "trashed"} or not can_still_ship(draft.view):
+        return False
+    shipped = draft.shipped()
+    return bool(shipped) and any(line.quantity - line.refunded > shipped[line.id] for line in order.lines)
+
+
 def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
     """Report a conflict if the shop has reopened an order that is cancelled or completely shipped here."""
     before = draft.last_read
-    if before.status in ENDED and order.status not in ENDED and _missing_units(draft, order):
+    if _is_restored(draft, order) and not can_still_ship(draft.view):
         draft.conflict(
             f"the order is no longer {before.status} in the shop, but it stays cancelled here; to ship it, create a new order in the shop"
         )
@@ -191,10 +238,13 @@ def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
 
 def _end(draft: Draft, order: OrderSnapshot) -> None:
     """Cancel what has not shipped, because the order has ended in the shop."""
+    is_newly_cancelled = order.status == "cancelled" and draft.last_read.status not in ENDED
     refusal = lines.cancel(draft) if can_still_ship(draft.view) else None
     if refusal:
-        draft.conflict(f"the order was {order.status} in the shop, but {refusal.reason}")
-    elif order.status == "cancelled" and draft.shipped() and not shipments.has_unreported(draft):
+        draft.conflict(
+            f"the order was {order.status} in the shop, but {refusal.reason}", once=True, is_payment_in_doubt=True
+        )
+    elif is_newly_cancelled and draft.shipped() and not shipments.has_unreported(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
 
 

@@ -21,9 +21,10 @@ from orderwright.application.intake.imported_orders import (
 from orderwright.application.orders.add_comment import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.shops import restored_orders
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
-from orderwright.application.shops.order_sync import ENDED, SyncResult, SyncShopOrder
+from orderwright.application.shops.order_sync import SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import CommandRefused
@@ -33,13 +34,15 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
-from orderwright.domain.process.core.shop_connection import ShopOrderRead
+from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money
 
 FollowUp = Callable[[OrderView], Changes]
 DAILY = timedelta(days=1)
 _MIN_RECHECK = timedelta(seconds=20)
 _FINAL = ENDED | {"completed"}
+_LEFT_OPEN = "has no goods left to ship, but is still open. Refund the rest, or complete or cancel it in the shop"
 
 
 class ShopOrders:
@@ -106,6 +109,13 @@ class ShopOrders:
             problem = "has the ID of another order that was imported earlier; the shop may have been restored"
             problem += ". Create the order again in the shop, and cancel this one"
             return self._not_imported(row, order, problem=problem)
+        is_cancelled = (
+            result.view.order.is_ending() and not result.view.order.cancelling and result.view.order.cancelled
+        )
+        if order and is_cancelled:
+            continued = self._continue(row, order, result)
+            if continued:
+                return continued
         news = "; ".join(_summaries(result.changes))
         outcome = self._synced(row, order, result)
         return replace(outcome, action="update", detail=news) if news else outcome
@@ -130,6 +140,32 @@ class ShopOrders:
             options=self._options,
             shop_sends_emails=self._settings.emails == "shop",
         )
+
+    def _continue(self, row: ShopOrderRow, order: OrderSnapshot, result: SyncResult) -> Outcome | None:
+        """Link the row to the successor of a cancelled order, if it has or needs one.
+
+        The row is saved last, so the next read repeats whatever a crash has interrupted.
+        """
+        order_id = decode_id(row.order_id)
+        successor_id = encode_id(order_id + restored_orders.SUFFIX)
+        [successor] = read_views(self._handler.store, [successor_id])
+        is_imported = successor.order.placed and successor.placed.shop_order_id == order.id
+        if is_imported:
+            outcome = self.update(replace(row, order_id=successor_id), order)
+        elif result.is_restored:
+            submission = restored_orders.successor_submission(order_id, order, self._options)
+            incident = (
+                f"the order was restored in the shop after {order_id} had been cancelled. This order replaces it, "
+                "without its holds and changes; check that none of its goods have left"
+            )
+            [outcome] = self._import([(row, order, submission)], incident)
+            [successor] = read_views(self._handler.store, [successor_id])
+        else:
+            return None
+        if outcome.row.order_id != row.order_id:
+            command = replace(self._command(order_id, order), successor=successor)
+            self._handler.execute(command, actor=self._actor, dry_run=self._intake is None)
+        return outcome
 
     def _label(self, order: OrderSnapshot) -> str:
         try:
@@ -178,7 +214,8 @@ class ShopOrders:
         has_goods = any(line.quantity > line.refunded for line in order.lines)
         is_unreadable = not order.lines and order.status not in ENDED and unreadable_amounts(order)
         if not has_goods and not is_unreadable and order.status not in ENDED:
-            return self._not_imported(row, order, why="nothing to ship")
+            is_all_refunded = order.lines and order.status == "open" and order.created_at >= cursor.start
+            return self._not_imported(row, order, problem=_LEFT_OPEN if is_all_refunded else "", why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
             problem = "is open, but older than the start date. Ship it by hand, or import it with `shops sync --since`"
@@ -191,13 +228,18 @@ class ShopOrders:
         except Refusal as refusal:
             return self._refused(row, order, refusal)
 
-    def _import(self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]]) -> Iterator[Outcome]:
-        """Accept the orders in one commit. If another source has just stored one, link it instead."""
+    def _import(
+        self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]], incident: str = ""
+    ) -> Iterator[Outcome]:
+        """Accept the orders in one commit, held if there is an `incident`. Link one that another source just stored."""
         if self._intake is None:
             for row, order, submission in new:
                 yield replace(self._not_imported(row, order), action="import", detail=_describe(order, submission))
             return
-        self._importing = {encode_id(item.order_id): self._command(item.order_id, order) for _, order, item in new}
+        self._importing = {
+            encode_id(item.order_id): replace(self._command(item.order_id, order), incident=incident)
+            for _, order, item in new
+        }
         outcomes = self._intake.accept([item for *_, item in new], [None] * len(new)) if new else []
         for (row, order, submission), outcome in zip(new, outcomes, strict=True):
             linked = replace(row, order_id=encode_id(outcome.order_id or ""))
@@ -243,13 +285,18 @@ class ShopOrders:
         if is_found or not row.writing_until or row.writing_until <= self._handler.now():
             row = replace(row, writing=0, writing_until=None)
         delay = DAILY if is_open else None
-        if order and (order.status == "blocked" or row.writing):
+        if order and (order.status == "blocked" or row.writing or order.pending_refunds):
             delay = self._recheck(order)
+        may_change_silently = order is not None and order.changes_silently and can_still_ship(result.view)
+        if may_change_silently or result.is_restored:  # a successor waits until the cancellation has finished
+            delay = timedelta(seconds=self._settings.poll_s)
+        label = decode_id(row.order_id)
+        problem = f"Order {label} of the shop {self._name} {_LEFT_OPEN}" if result.is_left_open else ""
         return Outcome(
-            row=replace(self._with_units(row, order, result.uncounted), problem=""),
+            row=replace(self._with_units(row, order, result.uncounted), problem=problem),
             order=order,
             delay=delay,
-            label=decode_id(row.order_id),
+            label=label,
             report=result.report,
             complete=result.complete,
         )

@@ -6,7 +6,7 @@ from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ENDED, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.returns.replacement_holds import hold_replacements
@@ -21,59 +21,111 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     """
     shop = draft.view.process.shop
     now = draft.context.now
-    new = Money(amount=order.refunded - shop.refunded, currency=order.currency)
-    if order.currency != draft.view.placed.total.currency or new.amount < 0:
-        if new.amount and order.status != "trashed":  # the trash can hide an order's refunds
+    if order.currency != draft.view.placed.total.currency:
+        if order.refunded:
             total = format_money(Money(amount=order.refunded, currency=order.currency))
-            cause = "in another currency than the order's" if new.amount > 0 else "less than before"
-            draft.conflict(f"the shop has refunded {total} in total, which is {cause}", once=True)
+            cause = f"the shop has refunded {total} in total, which is in another currency than the order's"
+            draft.conflict(cause, once=True, is_payment_in_doubt=True)
         return
+    if order.status != "trashed":  # the trash can hide an order's refunds
+        _check_deleted_refunds(draft, order)
+    new = draft.view.money(max(0, order.refunded - shop.refunded))
     itemized = max(0, order.itemized - shop.itemized)
     if new.amount:
         draft.record(ShopRefundRecorded(amount=new, itemized=itemized, at=now))
-    unexplained = _settle(draft, order, new.amount)
+    _settle(draft, order, new.amount)
+    unexplained = shop.refunded + new.amount - draft.new_read.surplus - draft.new_read.explained
     if unexplained > shop.unexplained_refunds():
         cause = f"{format_money(new)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
         if new.amount > itemized and is_before_shipping:
-            draft.conflict(f"{cause}, but the refund does not say for which goods")
+            draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
 
 
-def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
-    """Record the debt that the shop has paid or never collected as settled. Return the refunds that match no debt.
+def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
+    """Record the state of the payment, and hold the goods once for each of the shop's warnings."""
+    awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
+    is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
+    draft.update_read(
+        is_unpaid=not order.collected or order.received == 0,
+        uncaptured=order.uncaptured if is_capture_due else 0,
+        pending_refunds=order.pending_refunds,
+    )
+    for warning in order.payment_warnings if can_still_ship(draft.view) else ():
+        draft.conflict(warning, once=True, is_payment_in_doubt=True)
 
-    A refund pays the open debt, and then confirms what an operator has already recorded as settled. It does not pay a
-    later debt, unless the shop cancels the whole order: only an operator knows what it was for.
+
+def has_unexplained_pending_refund(view: OrderView, order: OrderSnapshot) -> bool:
+    return order.pending_refunds > 0 and order.pending_refunds > unsettled_debt(view) + _rounding(view)
+
+
+def unsettled_debt(view: OrderView) -> int:
+    return _debt(view) - view.process.settled.get("outside", 0)
+
+
+def settle_debt(draft: Draft, amount: int) -> None:
+    """Record up to this amount of the open debt as settled."""
+    settled = draft.view.money(max(0, min(amount, unsettled_debt(draft.view))))
+    if settled.amount:
+        context = draft.context
+        draft.record(MoneyOwedSettled(debt="outside", amount=settled, by=context.actor, note="", at=context.now))
+
+
+def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
+    """Report a deleted refund, and any refund that takes its place. It stays recorded, because the money may be gone."""
+    deleted = max(0, draft.view.process.shop.refunded - order.refunded)
+    total = format_money(draft.view.money(order.refunded))
+    if deleted > draft.last_read.deleted_refunds:
+        draft.conflict(f"the shop has refunded {total} in total, which is less than before", once=True)
+    elif deleted < draft.last_read.deleted_refunds and can_still_ship(draft.view):
+        draft.conflict(f"the shop has refunded {total} in total, after a refund was deleted", is_payment_in_doubt=True)
+    draft.update_read(deleted_refunds=deleted)
+
+
+def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
+    """Record the debt that the shop has paid or will never collect as settled.
+
+    A refund pays the open debt, and then confirms what an operator has already recorded as settled. It pays a later
+    debt only if the whole order is cancelled, or units of the same value. Otherwise only an operator knows what it was
+    for.
     """
-    debt = _debt(draft.view)
-    unpaid = debt - draft.view.process.settled.get("outside", 0)
-    refunded = max(0, order.refunded - draft.new_read.surplus)  # less what was overpaid before the import
-    new_refund = min(new_refund, refunded)
+    view = draft.view
+    debt = _debt(view)
+    unpaid = unsettled_debt(view)
+    refunded = max(0, view.process.shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
     explained_before = draft.new_read.explained
-    has_no_money = not order.collected or order.received == 0
-    is_whole_order_cancelled = order.status in {"cancelled", "refunded", "trashed"} and not draft.shipped()
-    if is_whole_order_cancelled:
+    new_refund = min(new_refund, refunded)
+    unexplained = refunded - explained_before
+    is_for_cancelled_units = unpaid > 0 and not non_gateway_refunds.refunded(view)
+    if is_for_cancelled_units and abs(unpaid - unexplained) <= _rounding(view):
+        new_refund = max(new_refund, unexplained)
+
+    is_ended_in_shop = order.status in ENDED and not draft.shipped()
+    is_cancelled_here = view.order.is_ending() and not view.handed_over()
+    if is_ended_in_shop or is_cancelled_here:
         explained = max(explained_before, min(refunded, debt))
-        paid = debt if has_no_money else explained - explained_before
+        paid = max(new_refund, explained - explained_before)
     else:
         explained = max(explained_before, min(explained_before + new_refund, debt))
         paid = new_refund
-        if has_no_money:
-            paid += debt - _debt(draft.initial)  # the shop will not collect what it has just removed
-    rounding = len(draft.view.placed.lines)  # the shop rounds the price of each line differently
-    if new_refund and unpaid > 0 and abs(unpaid - new_refund) <= rounding:
+    if paid and unpaid > 0 and abs(unpaid - paid) <= _rounding(view):
+        explained = explained_before + paid
+
+    lowered = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
+    if draft.new_read.is_unpaid:  # the shop will not collect what it has removed
+        paid = debt if is_ended_in_shop else max(paid, lowered, debt - _debt(draft.initial))
+    if paid and abs(unpaid - paid) <= _rounding(view):
         paid = unpaid
-        explained = explained_before + new_refund
-    # A shop that does not record what it received refunds only up to its current total. A total of 0 is unknown.
-    lowered = draft.last_read.total - draft.new_read.total if order.received is None and draft.last_read.total else 0
-    draft.update_read(explained=explained, unrefundable=max(0, draft.new_read.unrefundable + lowered))
-    settled = min(paid, unpaid)
-    if settled > 0:
-        money = Money(amount=settled, currency=order.currency)
-        context = draft.context
-        draft.record(MoneyOwedSettled(debt="outside", amount=money, by=context.actor, note="", at=context.now))
-    return refunded - explained
+    settle_debt(draft, paid)
+    draft.update_read(explained=explained)
+    if order.received is None:  # such a shop refunds only up to its current total
+        draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + lowered))
+
+
+def _rounding(view: OrderView) -> int:
+    """Return by how much two amounts for the same goods can differ, because the shop rounds each line differently."""
+    return len(view.placed.lines)
 
 
 def _debt(view: OrderView) -> int:

@@ -534,8 +534,9 @@ def _edit_emails(view: OrderView) -> Iterator[tuple[int, int]]:
 def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
     """Yield the emails about returns that apply now. An unsent email is dropped once it is outdated."""
     for number, item in view.returns.by_number.items():
+        is_refunded_in_shop = view.process.shop.is_connector(item.opened.by)  # the customer needs no instructions
         applies = {
-            ReturnEmail.RETURN_APPROVED: item.status is ReturnStatus.APPROVED,
+            ReturnEmail.RETURN_APPROVED: item.status is ReturnStatus.APPROVED and not is_refunded_in_shop,
             ReturnEmail.RETURN_REJECTED: item.status is ReturnStatus.REJECTED,
             ReturnEmail.RETURN_RECEIVED: item.status is ReturnStatus.RECEIVED,
             ReturnEmail.RETURN_LABEL: item.label.purchased and item.outstanding(),

@@ -215,6 +215,9 @@ _COMMANDS = {
     ActionName.APPROVE_RETURN: _by_number(c.ApproveReturn),
     ActionName.REJECT_RETURN: _by_number(c.RejectReturn),
     ActionName.CANCEL_RETURN: _by_number(c.CancelReturn),
+    ActionName.RECEIVE_RETURN: lambda order, action, _: c.ReceiveReturn(
+        order, number=action.number, restock=True, resolution="none"
+    ),
     ActionName.BUY_RETURN_LABEL: _by_number(c.RequestReturnLabel),
     ActionName.REFUND_RETURN: _settle_return("refund"),
     ActionName.EXCHANGE_RETURN: _settle_return("replace"),

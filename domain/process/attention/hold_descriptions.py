@@ -13,7 +13,7 @@ from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.shop_connection import STATUS_HOLD
+from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import balance
@@ -75,7 +75,10 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     shipped = unrecorded_parcels(view)
     if shipped and reason is not HoldReason.RECOVERY:
         return _lost_shipment_advice(view, shipped[0], release)
-    if name == STATUS_HOLD and view.process.shop.last_read:
+    read = view.process.shop.last_read
+    if name == STATUS_HOLD and read and read.status in ENDED and cancel:
+        return "Cancel the rest of the order. If it must ship, restore it in the shop; this hold then ends.", cancel
+    if name == STATUS_HOLD and read:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
         advice = "Decide the review at the payment provider. Release the hold only to ship without an approval."

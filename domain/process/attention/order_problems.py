@@ -68,6 +68,8 @@ def order_rules() -> tuple[Rule, ...]:
         shipping.voided_label_items,
         shops.change_items,
         shops.conflict_items,
+        shops.payment_items,
+        shops.restock_items,
         returns.return_items,
         returns.cancelled_replacement_items,
         edits.refused_edit_items,

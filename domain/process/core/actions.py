@@ -49,6 +49,7 @@ class ActionName(StrEnum):
     APPROVE_RETURN = auto()
     REJECT_RETURN = auto()
     CANCEL_RETURN = auto()
+    RECEIVE_RETURN = auto()
     BUY_RETURN_LABEL = auto()
     REFUND_RETURN = auto()
     EXCHANGE_RETURN = auto()
@@ -225,6 +226,7 @@ _COMMANDS = {
     ActionName.APPROVE_RETURN: "returns approve {order} {number}",
     ActionName.REJECT_RETURN: "returns reject {order} {number}",
     ActionName.CANCEL_RETURN: "returns cancel {order} {number}",
+    ActionName.RECEIVE_RETURN: "returns receive {order} {number} --restock --no-refund",
     ActionName.BUY_RETURN_LABEL: "returns buy-label {order} {number}",
     ActionName.REFUND_RETURN: "returns settle {order} {number} --refund {earlier}",
     ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange {earlier}",

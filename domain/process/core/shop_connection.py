@@ -13,6 +13,9 @@ from orderwright.domain.values import Money, Units
 STATUS_HOLD = "shop-status"
 """The hold that lasts while the shop's status forbids shipping, or while an edit from the shop waits for another."""
 
+ENDED = frozenset({"cancelled", "refunded", "trashed"})
+"""The statuses in which the shop wants nothing more to ship."""
+
 ShopStatus = Literal["open", "unpaid", "blocked", "ignored", "completed", "cancelled", "refunded", "trashed"]
 """The status of an order in a connected shop.
 
@@ -50,7 +53,14 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     - `unrefundable`: by how much edits have lowered the total in a shop that refunds only up to its current total.
     - `explained`: the part of the shop's refunds that repaid cancelled goods or approved refunds.
     - `is_finished`: the shop has shown the order as completed after everything had shipped.
+    - `is_unpaid`: the shop shows no payment. `uncaptured` is what it has only authorized for an order that has shipped.
+    - `pending_refunds`: the total of the refunds that have neither succeeded nor failed.
+    - `deleted_refunds`: by how much the shop's refunds are less than those that were recorded.
+    - `restocked`: the refunded units that staff have put back into the shop's stock.
+    - `successor`: the order that continues this cancelled one, because staff restored it in the shop.
     """
+
+    SCHEMA = 2
 
     shop: str
     status: ShopStatus
@@ -70,8 +80,16 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     unrefundable: int = 0
     explained: int = 0
     is_finished: bool = False
+    is_unpaid: bool = False
+    uncaptured: int = 0
+    pending_refunds: int = 0
+    deleted_refunds: int = 0
+    restocked: tuple[ShopLine, ...] = ()
+    successor: str = ""
 
     def summary(self) -> str:
+        if self.successor:
+            return f"restored in the shop {self.shop}, and continued as order {self.successor}"
         return f"read from the shop {self.shop}: {self.reason or self.status}"
 
 
@@ -101,13 +119,17 @@ class ParcelReported(TimelineEvent, frozen=True, kw_only=True):
 class ShopConflictDetected(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """An operator must compare the order with the connected shop. `hold` names the hold that stops it, if any.
 
-    `is_shipped` means that the shop has shipped goods which Orderwright could not record as shipped.
+    `is_shipped` means that the shop has shipped goods which Orderwright could not record as shipped. `is_payment_in_doubt`
+    means that the unshipped goods may not be paid for.
     """
+
+    SCHEMA = 2
 
     description: str
     hold: str
     at: datetime
     is_shipped: bool = False
+    is_payment_in_doubt: bool = False
 
     def summary(self) -> str:
         return self.description
@@ -124,6 +146,14 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
     itemized: int = 0
     reports: tuple[ParcelReported, ...] = ()
     conflicts: tuple[ShopConflictDetected, ...] = ()
+
+    def is_unpaid(self) -> bool:
+        """Return whether the shop shows no payment, so that no money can be owed to the customer."""
+        return self.last_read is not None and self.last_read.is_unpaid
+
+    def is_connector(self, actor: str) -> bool:
+        """Return whether this actor of an event is a shop's connector, and not a person."""
+        return self.last_read is not None and actor.startswith("shop:")
 
     def unexplained_refunds(self) -> int:
         """Return what the shop has refunded beyond cancelled goods and approved refunds."""

@@ -12,7 +12,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
-from orderwright.domain.process.shops.changes import open_conflicts
+from orderwright.domain.process.shops.changes import open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money
 
@@ -35,8 +35,12 @@ def money_owed(view: OrderView) -> list[Item]:
     advice = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
     items += _debt(view, "external_refund", failed - beyond_overpaid, cause, advice)
 
-    payers = "the customer" if view.process.shop.last_read else " / ".join(part.by for part in view.placed.settled)
+    read = view.process.shop.last_read
+    if read and read.is_unpaid:
+        return items
+    payers = "the customer" if read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
+    outside -= read.pending_refunds if read else 0
     items += _debt(view, "outside", outside, f"to {payers} after a cancellation or refund", _outside_advice(view))
     return items
 
@@ -60,6 +64,8 @@ def _outside_advice(view: OrderView) -> str:
             f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
             "or by transfer. Refund any rest in the shop, then record it as settled."
         )
+    if was_imported_unpaid(view):
+        advice = f"If the customer has not paid, record it as settled without a refund. Otherwise: {advice}"
     return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
 
 

@@ -19,12 +19,16 @@ def has_shipped(view: OrderView) -> bool:
     return any(part.warehouse and part.fulfillment_id in shipped for part in view.order.assignments)
 
 
+def was_imported_unpaid(view: OrderView) -> bool:
+    return any(part.by.endswith(UNPAID_SUFFIX) for part in view.placed.settled)
+
+
 def needs_review(view: OrderView, change: ShopChange) -> bool:
     """Return False for a change that is expected, such as the shop recording Orderwright's own shipment."""
     if not can_still_ship(view):
         return change in {ShopChange.CANCELLED, ShopChange.EDITED} and has_shipped(view)
     if change is ShopChange.UNPAID:
-        return not any(part.by.endswith(UNPAID_SUFFIX) for part in view.placed.settled)
+        return not was_imported_unpaid(view)
     return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))
 
 

@@ -89,6 +89,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.APPROVE_RETURN: ("approve_return_form", "Approve", "return"),
     ActionName.REJECT_RETURN: ("reject_return_form", "Reject", "return"),
     ActionName.CANCEL_RETURN: ("cancel_return_form", "Cancel return", "return"),
+    ActionName.RECEIVE_RETURN: ("receive_return_form", "Receive", "return"),
     ActionName.BUY_RETURN_LABEL: ("buy_return_label_form", "Buy label", "return"),
     ActionName.REFUND_RETURN: _SETTLE_RETURN,
     ActionName.EXCHANGE_RETURN: _SETTLE_RETURN,

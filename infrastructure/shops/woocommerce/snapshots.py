@@ -33,6 +33,8 @@ FIELDS = (
 Related = Callable[[str], list[JsonObject]]
 """Fetches the order's `notes`, `refunds` or `fulfillments`."""
 
+_GROSS = ("total", "total_tax")
+_ROUNDING = 2  # minor units per unit, because the shop rounds its price and its tax separately
 _STATUSES: dict[str, tuple[ShopStatus, str]] = {
     "pending": ("unpaid", "waiting for payment in the shop"),
     "failed": ("unpaid", "unpaid, because its payment failed"),
@@ -64,8 +66,8 @@ def snapshot(
         exported=exported,
         lines=(),
         currency=str(order.get("currency")),
-        # WooCommerce also sets the payment date when an order with cash on delivery is completed.
-        collected=not on_delivery and (bool(order.get("date_paid_gmt")) or name in {"processing", "completed"}),
+        collected=_is_collected(order),
+        changes_silently=bool(order.get("refunds")),  # deleting a refund does not modify the order
         raw=source,
     )
     try:
@@ -77,6 +79,9 @@ def snapshot(
         exported.problem = error
         if status in {"open", "completed"}:  # otherwise the missing lines would look like an edit that removed them
             return replace(result, status="blocked", reason=f"unreadable ({error})", needs_attention=True)
+    if name == "failed" and result.reserved:
+        reason = "unpaid, because its payment failed. Its units stay off sale until it is paid or cancelled in the shop"
+        return replace(result, reason=reason, needs_attention=True)
     return result
 
 
@@ -120,6 +125,14 @@ def _status(name: str, settings: ShopSettings, *, on_delivery: bool) -> tuple[Sh
     return _STATUSES.get(name, ("unpaid", f"in the status {name[:40]!r}, which is not in ship_statuses"))
 
 
+def _is_collected(order: Resource) -> bool:
+    """Return whether the order counts as paid. Cash on delivery does from its completion on, unless it is cancelled."""
+    has_payment_date = bool(order.get("date_paid_gmt"))
+    if order.get("payment_method") == "cod":
+        return has_payment_date and order.get("status") in {"completed", "refunded"}
+    return has_payment_date or order.get("status") in {"processing", "completed"}
+
+
 def _reports(order: JsonObject, related: Related) -> list[Shipment]:
     notes = related("notes") if meta_data(order).has(REPORTED) else []
     return [shipment for note in notes if (shipment := shipments.from_note(note))]
@@ -152,12 +165,16 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
     currency, units = parse_currency(order.text("currency")), Counter[str]()
     refunds = related("refunds") if order.array("refunds") else []
     for item in [item for refund in refunds for item in refund.children("line_items")]:
-        quantity = parse_quantity(item.text("quantity").removeprefix("-"), "refunds.quantity", ".")
-        units[meta_data(item).text("_refunded_item_id")] += quantity
-    itemized = [refund for refund in refunds if refund.array("line_items") or refund.array("shipping_lines")]
+        units[meta_data(item).text("_refunded_item_id")] += _refunded_units(item)
+    restocked = {}
+    for item in order.children("line_items"):
+        meta = meta_data(item)
+        if meta.has("_restock_refunded_items"):
+            restocked[item.text("id")] = meta.quantity("_restock_refunded_items")
     return {
         "refunded": sum(refund.amount("amount", currency) for refund in refunds),
-        "itemized": sum(refund.amount("amount", currency) for refund in itemized),
+        "itemized": sum(_itemized(refund, order, kinds) for refund in refunds),
+        "restocked": restocked,
         "lines": [
             ShopLine(
                 id=item.text("id"),
@@ -169,6 +186,32 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
             if (kind := kinds.get(product_key(item))) != "virtual" and (quantity := item.quantity("quantity"))
         ],
     }
+
+
+def _itemized(refund: JsonObject, order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> int:
+    """Return the part of a refund that pays for shipping, for virtual products, or for the units that it names.
+
+    Staff can type any amount into a line, with a smaller quantity or none. The excess is for unknown goods.
+    """
+    currency = parse_currency(order.text("currency"))
+
+    def gross(line: JsonObject) -> int:
+        return sum(JsonObject({key: line.text(key).removeprefix("-")}).amount(key, currency) for key in _GROSS)
+
+    ordered = {line.text("id"): line for line in order.children("line_items")}
+    total = sum(gross(line) for line in refund.children("shipping_lines"))
+    for item in refund.children("line_items"):
+        line = ordered.get(meta_data(item).text("_refunded_item_id"))
+        if line is None or kinds.get(product_key(line)) == "virtual":
+            total += gross(item)
+        elif units := _refunded_units(item):
+            price = gross(line) * units // max(1, line.quantity("quantity"))
+            total += min(gross(item), price) + _ROUNDING * units
+    return min(total, refund.amount("amount", currency))
+
+
+def _refunded_units(item: JsonObject) -> int:
+    return parse_quantity(item.text("quantity").removeprefix("-"), "refunds.quantity", ".")
 
 
 def _time(*candidates: object) -> datetime:

@@ -150,7 +150,7 @@ def test_a_change_that_comes_too_late_is_listed(connect):
 
 
 @only_woocommerce
-def test_a_trashed_order_is_cancelled_and_its_return_from_the_trash_is_listed(connect):
+def test_a_trashed_order_is_cancelled_and_a_deleted_one_is_held(connect):
     shop = connect(settings=STAFF)
     order, deleted = shop.order(), shop.order()
     shop.fake.delete(order)
@@ -160,10 +160,6 @@ def test_a_trashed_order_is_cancelled_and_its_return_from_the_trash_is_listed(co
     assert shop.view(order).order.closed == "cancelled"
     assert shop.view(deleted).order.holds
     assert "The shop no longer has this order" in shop.problems(deleted)[0]
-    shop.fake.set_status(order, "processing")
-    shop.settle()
-    assert "The order is no longer trashed in the shop, but it stays cancelled here" in str(shop.problems(order))
-    assert all("First resolve" in item.action for item in shop.items(order) if item.kind == "money_owed")
 
 
 @only_woocommerce

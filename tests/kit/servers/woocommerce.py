@@ -52,7 +52,7 @@ class FakeWooCommerce(FakeShop):
         self.orders, self.products = {}, {}
         self.notes, self.refunds, self.fulfillments = defaultdict(list), defaultdict(list), defaultdict(list)
         self._ids, self._skus, self._prices, self._emails = count(11), {}, {}, defaultdict(int)
-        self._line_skus = {}
+        self._line_skus, self._before_trash = {}, {}
 
     def settings(self):
         secrets = {"key": self.key, "secret": self.secret, "webhook_secret": "fakewebhooksecret"}
@@ -123,7 +123,9 @@ class FakeWooCommerce(FakeShop):
 
     def delete(self, order):
         with self.lock:
-            self._set_status(self._order(order, *self.statuses - {"trash"}), "trash", "order.deleted")
+            found = self._order(order, *self.statuses - {"trash"})
+            self._before_trash[str(order)] = found["status"]
+            self._set_status(found, "trash", "order.deleted")
 
     def set_status(self, order, status):
         with self.lock:
@@ -151,7 +153,8 @@ class FakeWooCommerce(FakeShop):
             found["shipping"] = found["shipping"] | {"address_1": street}
             self._save(found)
 
-    def refund(self, order, units=None, *, amount=0):
+    def refund(self, order, units=None, *, amount=0, restock=True, with_quantities=True):
+        """Without `with_quantities`, staff type each line's amount and leave its quantity empty."""
         with self.lock:
             found, template = self._order(order, "processing", "on-hold", "completed"), RECORDINGS["refund-partial"]
             lines = [(self._find_line(found, sku), sku, quantity) for sku, quantity in (units or {}).items()]
@@ -163,14 +166,40 @@ class FakeWooCommerce(FakeShop):
                 raise NotPossible("the refund exceeds what is left")
             refund = template | {"id": next(self._ids), "amount": _decimal(amount), "line_items": []}
             for line, sku, quantity in lines:
-                self._reduce_to(line, max(_reduced(line) - quantity, 0))
+                if restock and with_quantities and _reduced(line):
+                    self._reduce_to(line, max(_reduced(line) - quantity, 0))
+                    restocked = _count(line, "_restock_refunded_items") + quantity
+                    _set_meta(line, "_restock_refunded_items", str(restocked))
                 meta = [_meta("_refunded_item_id", str(line["id"]))]
                 amounts = _amounts(-self._prices[self._skus[sku]] * quantity)
+                named = -quantity if with_quantities else 0
                 refund["line_items"].append(
-                    line | amounts | {"id": next(self._ids), "quantity": -quantity, "meta_data": meta}
+                    line | amounts | {"id": next(self._ids), "quantity": named, "meta_data": meta}
                 )
             self._add_refund(found, refund)
             self._set_status(found, "refunded" if amount == left else found["status"])
+
+    def delete_refund(self, order):
+        """Delete the last refund. That changes neither the stock, the status nor the modification time."""
+        with self.lock:
+            found = self._order(order, *self.statuses - {"trash"})
+            if not found["refunds"]:
+                raise NotPossible("the order has no refund")
+            del self.refunds[found["id"]][-1], found["refunds"][0]
+
+    def restore(self, order):
+        """Take the order out of the trash, or set a cancelled order to Processing again."""
+        with self.lock:
+            found = self._order(order, "trash", "cancelled")
+            is_payable = found["date_paid"] or found["payment_method"] == "cod"
+            reopened = "processing" if is_payable else "on-hold"
+            self._set_status(found, self._before_trash[order] if found["status"] == "trash" else reopened)
+
+    def fail_payment(self, order):
+        with self.lock:
+            if self._order(order, "on-hold", "pending")["date_paid"]:
+                raise NotPossible("the order is paid")
+            self.set_status(order, "failed")
 
     def ship(self, order, tracking=""):
         """Complete the order. A tracking number is stored as the Shipment Tracking extension does."""
@@ -404,7 +433,8 @@ class FakeWooCommerce(FakeShop):
     def _reduce_to(self, line, units):
         if stock := self._stock(line["variation_id"] or line["product_id"]):
             stock["stock_quantity"] -= units - _reduced(line)
-            line["meta_data"] = [_meta("_reduced_stock", str(units))] if units else []
+            others = [entry for entry in line["meta_data"] if entry["key"] != "_reduced_stock"]
+            line["meta_data"] = others + ([_meta("_reduced_stock", str(units))] if units else [])
 
     def _set_status(self, order, status, topic="order.updated"):
         """The statuses failed, refunded and trash do not restock."""
@@ -491,7 +521,11 @@ def _amounts(gross):
 
 
 def _reduced(line):
-    return sum(int(entry["value"]) for entry in line["meta_data"] if entry["key"] == "_reduced_stock")
+    return _count(line, "_reduced_stock")
+
+
+def _count(line, key):
+    return sum(int(entry["value"]) for entry in line["meta_data"] if entry["key"] == key)
 
 
 def _meta(key, value):

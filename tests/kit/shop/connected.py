@@ -3,6 +3,7 @@
 from collections import Counter
 from contextlib import ExitStack
 from datetime import timedelta
+from types import SimpleNamespace
 
 from psycopg.conninfo import conninfo_to_dict
 
@@ -16,6 +17,7 @@ from orderwright.entrypoints.bootstrap import Runtime, shops
 from orderwright.entrypoints.bootstrap.testing import REQUIRED_SETTINGS, temporary_database
 from orderwright.entrypoints.testing.pipeline import Pipeline
 from orderwright.infrastructure.postgres.database import connect
+from tests.kit.clerk import Clerk, Facts
 
 STAFF = {"warehouse_service": "manual"}
 
@@ -136,6 +138,21 @@ class ConnectedShop:
     def problems(self, order=None):
         """Omit the warehouse's check of a parcel that changed after it was on the pick list."""
         return [item.problem for item in self.items(order) if item.kind != "parcel_check"]
+
+    def follow_advice(self, order, *, kinds=None, true=()):
+        """Let the clerk work through the order's items. `true` names the conditions that hold."""
+        facts = Facts()
+        facts.is_true = lambda action: action.when in true
+        return self.clerk(facts).work_through(encode_id(self.id(order)), kinds)
+
+    def clerk(self, facts, **options):
+        def do(command):
+            result = self.pipeline.client.execute(command)
+            self.work()
+            return result
+
+        orders = SimpleNamespace(view=lambda order_id: self.runtime.handler().load_order(order_id).view, do=do)
+        return Clerk(orders, facts, **options)
 
     def emails(self):
         """Return the templates of the emails that Orderwright has sent."""

@@ -1,0 +1,41 @@
+"""Open a return for shipped units that staff have refunded and restocked in the shop.
+
+The shop's word does not add stock, because its refund form restocks by default, also if the goods are lost or still with
+the customer. The return is on the needs-attention list until staff receive or cancel it.
+"""
+
+from collections import Counter
+
+from orderwright.application.returns.commands import CreateReturn
+from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.draft import Draft
+from orderwright.domain.process.core.shop_connection import ShopLine
+from orderwright.domain.process.returns import eligibility
+
+
+def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
+    """Open one return for the shipped units that were restocked since the last read, and are in no return yet."""
+    if not order.restocked:
+        return
+    earlier = Counter({line.id: line.quantity for line in draft.last_read.restocked})
+    shipped = draft.shipped()
+    returnable = draft.by_shop_line(eligibility.units_of(draft.view, eligibility.returnable_units(draft.view)))
+    to_return = Counter[int]()
+    seen = []
+    for line in order.lines:
+        restocked = order.restocked.get(line.id, 0)
+        if not restocked:
+            continue
+        seen.append(ShopLine(id=line.id, sku=line.sku, quantity=restocked))
+        available = returnable.get(line.id, Counter())
+        # If the platform does not say which units it refunded, the unshipped ones come first.
+        taken_back = shipped[line.id] - (line.quantity - line.refunded) if line.refunded else restocked
+        in_returns = shipped[line.id] - available.total()
+        count = min(restocked - earlier[line.id], taken_back - in_returns)
+        if count > 0:
+            to_return.update(list(available.elements())[:count])
+    draft.update_read(restocked=tuple(seen))
+    if to_return:
+        refusal = draft.run(CreateReturn, lines=dict(to_return), override_window=True)
+        if refusal:
+            draft.conflict(f"shipped units were restocked in the shop, but {refusal.reason}")

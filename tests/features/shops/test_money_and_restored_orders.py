@@ -1,0 +1,280 @@
+"""Test that doubts about money stop goods, that only paid money is owed, and that staff's corrections take effect."""
+
+from dataclasses import replace
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.domain.errors import StoreUnavailable
+from tests.kit.shop.connected import STAFF
+
+only_woocommerce = pytest.mark.parametrize("platform", ["woocommerce"])
+
+
+def delivered(shop, units, **options):
+    order = shop.order(units, **options)
+    shop.ship(order)
+    shop.settle()
+    return order
+
+
+def shows(shop, monkeypatch, **fields):
+    """Make the adapter return these fields in each snapshot."""
+    api = shop.connector.calls.api
+
+    def read(ids):
+        return {key: replace(order, **fields) for key, order in type(api).read(api, ids).items()}
+
+    monkeypatch.setattr(api, "read", read)
+    shop.sync(since=shop.start)
+    shop.settle()
+
+
+@only_woocommerce
+def test_a_refund_without_a_quantity_holds_the_order_and_is_not_owed_again(connect):
+    shop = connect(settings=STAFF)
+    reduced, cancelled = shop.order({"CUP": 1, "TEA": 1}), shop.order({"CUP": 1, "TEA": 1})
+    for order in (reduced, cancelled):
+        shop.fake.refund(order, {"CUP": 1}, with_quantities=False)
+    shop.settle()
+    assert shop.problems(reduced) == ["EUR 9.95 was refunded in the shop, but the refund does not say for which goods"]
+    assert shop.view(reduced).order.holds
+
+    shop.execute(c.CancelOrder, reduced, lines={1: 1})
+    shop.execute(c.ReleaseOrder, reduced, name="shop-1")
+    shop.follow_advice(cancelled, kinds={"shop_change"})
+    shop.settle()
+    assert (shop.unshipped(reduced), shop.problems(reduced)) == ({"TEA": 1}, [])
+    assert shop.problems(cancelled) == ["EUR 9.89 is owed to the customer after a cancellation or refund"]
+
+
+@only_woocommerce
+def test_a_refund_of_more_than_its_units_cost_holds_the_other_units(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 3})
+    shop.fake.refund(order, {"CUP": 3})
+    shop.fake.refunds[int(order)][0]["line_items"][0]["quantity"] = -1
+    shop.settle()
+    assert (shop.unshipped(order), list(shop.view(order).order.holds)) == ({"CUP": 2}, ["shop-1"])
+
+
+@only_woocommerce
+def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order()
+    shop.fake.hold(order)
+    shop.settle()
+    shop.execute(c.ReleaseOrder, order, name="shop-status")
+    shop.fake.refund(order, {"CUP": 2})
+    shop.settle()
+    assert "on hold in the shop, and EUR 19.90 is refunded" in shop.problems(order)[0]
+
+
+@only_woocommerce
+def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(connect):
+    shop = connect(settings=STAFF, poll_s=1)
+    order = shop.order()
+    shop.fake.refund(order, amount=150)
+    shop.advance(600)
+    shop.settle()
+    shop.execute(c.ReleaseOrder, order, name="shop-1")
+    shop.settle()
+    shop.fake.delete_refund(order)
+    shop.advance(2)
+    shop.settle()
+    assert shop.problems(order) == ["The shop has refunded EUR 0.00 in total, which is less than before"]
+    shop.follow_advice(order)
+    shop.fake.refund(order, amount=150)
+    shop.settle()
+    assert shop.problems(order) == ["The shop has refunded EUR 1.50 in total, after a refund was deleted"]
+
+
+def test_nothing_is_owed_for_an_unpaid_order_until_the_customer_pays_too_much(connect, platform):
+    shop = connect(settings=STAFF, include_unpaid=True)
+    unpaid = {"method": "cod"} if platform == "woocommerce" else {"paid": False}
+    cancelled, edited, overpaid = (shop.order({"CUP": 2}, **unpaid) for _ in range(3))
+    results = [shop.execute(c.CancelOrder, cancelled)]
+    results += [shop.execute(c.EditOrder, order, remove={1: 1}) for order in (edited, overpaid)]
+    assert [result.effect.owed for result in results] == [None] * 3
+    assert shop.problems(cancelled) == [
+        "The order is unpaid, and the shop still charges EUR 24.80 for cancelled or returned goods"
+    ]
+    shop.settle()
+    assert "still charges EUR 9.95" in shop.problems(edited)[0]
+
+    shop.fake.cancel(cancelled)
+    shop.fake.set_quantity(edited, "CUP", 1)
+    shop.settle()
+    for order in (edited, overpaid):
+        shop.ship(order)
+        shop.settle()
+    if platform == "woocommerce":
+        shop.fake.set_status(overpaid, "completed")
+    else:
+        shop.fake.pay(edited)
+        shop.fake.pay(overpaid)
+    shop.settle()
+    assert shop.problems(cancelled) + shop.problems(edited) == []
+    assert shop.problems(overpaid) == ["EUR 9.95 is owed to the customer after a cancellation or refund"]
+
+
+@only_woocommerce
+def test_a_return_of_cash_on_delivery_is_owed_only_if_the_customer_has_paid(connect):
+    shop = connect(settings=STAFF, include_unpaid=True)
+    order = delivered(shop, {"CUP": 1}, method="cod")
+    shop.execute(c.CreateReturn, order)
+    shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="refund")
+    [item] = shop.items(order)
+    assert item.action.startswith("If the customer has not paid, record it as settled without a refund")
+    shop.fake.cancel(order)
+    shop.settle()
+    assert "money_owed" not in [item.kind for item in shop.items(order)]
+
+
+@only_woocommerce
+def test_a_payment_warning_holds_the_order_once_and_a_missing_capture_is_listed(connect, monkeypatch):
+    shop = connect(settings=STAFF)
+    order = shop.fake.checkout({"CUP": 1})
+    shows(shop, monkeypatch, payment_warnings=["the risk is high"], received=0, uncaptured=1485)
+    [item] = shop.items(order)
+    assert (item.problem, item.command.split()[2]) == ("The risk is high", "cancel")
+    shop.execute(c.ReleaseOrder, order, name="shop-1")
+    shop.settle()
+    shop.ship(order)
+    shop.settle()
+    assert shop.problems(order) == ["Goods have shipped, but the shop has not captured EUR 14.85"]
+    shows(shop, monkeypatch, received=1485)
+    assert shop.problems(order) == []
+
+
+@only_woocommerce
+def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect, monkeypatch):
+    shop = connect(settings=STAFF)
+    explained, unexplained = shop.order(), shop.order()
+    shop.execute(c.CancelOrder, explained, lines={1: 1})
+    shows(shop, monkeypatch, pending_refunds=995)
+    assert shop.problems(explained) == ["A refund of EUR 9.95 is pending in the shop"]
+    assert "being refunded in the shop" in shop.problems(unexplained)[0]
+    monkeypatch.undo()  # the refunds fail
+    shop.advance(30)
+    shop.settle()
+    assert shop.problems() == ["EUR 9.95 is owed to the customer after a cancellation or refund"]
+
+
+@only_woocommerce
+def test_a_restock_of_shipped_units_asks_staff_to_receive_a_return(connect):
+    shop = connect(settings=STAFF, publish_stock=True)
+    order = shop.order({"CUP": 4, "TEA": 2})
+    shop.fake.refund(order, {"CUP": 1})  # before shipping
+    shop.settle()
+    shop.ship(order)
+    shop.settle()
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
+    shop.settle()
+    assert (shop.problems(), shop.fake.available("CUP")) == ([], 17)
+
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    assert len(shop.problems(order)) == 1
+    [item] = [item for item in shop.items(order) if item.kind == "return"]
+    assert item.command == f"orderwright returns receive {order} 1 --restock --no-refund"
+    shop.follow_advice(order, kinds={"return"}, true={"goods_are_back"})
+    shop.settle()
+    assert (shop.problems(), shop.fake.available("CUP"), shop.emails()) == ([], 18, [])
+
+    shop.execute(c.CreateReturn, order, lines={2: 1})  # staff know about this one
+    shop.fake.refund(order, {"TEA": 1})
+    shop.settle()
+    assert list(shop.view(order).returns.by_number) == [1, 2]
+
+
+@only_woocommerce
+@pytest.mark.parametrize("mistake", ["delete", "cancel"])
+def test_a_restored_order_ships_once_after_a_release_and_nothing_is_owed(connect, mistake):
+    shop = connect(settings=STAFF, publish_stock=True)
+    order = shop.order({"CUP": 2})
+    for successor in (f"{order}-2", f"{order}-2-2"):
+        getattr(shop.fake, mistake)(order)
+        shop.settle()
+        shop.fake.restore(order)
+        assert [entry.action for entry in shop.preview() if entry.action != "stock"] == ["import"]
+        shop.settle()
+        assert shop.id(order) == successor
+        [problem] = shop.problems()
+        assert problem.startswith("The order was restored in the shop")
+    shop.follow_advice(order)
+    tracking = shop.ship(order)
+    shop.settle()
+    shop.runtime.storage.store().shops.forget("main")
+    shop.sync(since=shop.start)
+    assert shop.fake.reports(order) == [(tracking, {"CUP": 2})]
+    assert (shop.problems(), shop.fake.state(order), shop.fake.available("CUP")) == ([], "completed", 18)
+
+
+@only_woocommerce
+def test_an_interrupted_import_of_a_restored_order_is_finished_although_it_is_trashed_again(connect, monkeypatch):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.fake.delete(order)
+    shop.settle()
+    shop.fake.restore(order)
+
+    def crash(*_):
+        raise StoreUnavailable("crash")
+
+    monkeypatch.setattr("orderwright.application.shops.orders._describe", crash)
+    with pytest.raises(StoreUnavailable):
+        shop.sync()
+    monkeypatch.undo()
+    shop.fake.delete(order)
+    shop.settle()
+    assert [(item.order_id, item.amount.amount) for item in shop.items()] == [(f"{order}-2", 2480)]
+
+
+@only_woocommerce
+def test_a_restored_order_stays_cancelled_if_an_operator_has_repaid_it(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order()
+    shop.fake.cancel(order)
+    shop.settle()
+    shop.follow_advice(order)
+    shop.fake.restore(order)
+    shop.settle()
+    assert shop.id(order) == order
+    assert "but it stays cancelled here" in shop.problems(order)[0]
+
+
+@only_woocommerce
+def test_a_partly_shipped_order_waits_in_the_trash_and_ships_its_rest_when_restored(connect):
+    shop = connect(settings=STAFF)
+    restored, ended = shop.order({"CUP": 2}), shop.order({"CUP": 2})
+    for order in (restored, ended):
+        shop.ship(order, lines={1: 1})
+        shop.settle()
+        shop.fake.delete(order)
+    shop.settle()
+    assert "trashed in the shop, although a part of it has shipped" in shop.problems(restored)[0]
+    shop.fake.restore(restored)
+    shop.follow_advice(ended, kinds={"hold"})
+    shop.settle()
+    assert (shop.unshipped(restored), shop.problems(restored)) == ({"CUP": 1}, [])
+    assert shop.problems(ended) == ["EUR 9.95 is owed to the customer after a cancellation or refund"]
+
+
+@only_woocommerce
+def test_a_failed_payment_and_an_order_without_goods_are_listed_until_they_end_in_the_shop(connect):
+    shop = connect(settings=STAFF)
+    failed, imported = shop.order(paid=False), shop.order({"CUP": 1})
+    unread = shop.fake.checkout({"CUP": 1})
+    shop.fake.fail_payment(failed)
+    for order in (imported, unread):
+        shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    shop.follow_advice(imported)  # staff repay the shipping in another way
+    shop.settle()
+    assert "Its units stay off sale" in shop.problems(failed)[0]
+    assert all("has no goods left to ship" in shop.problems(order)[0] for order in (imported, unread))
+    for order in (failed, imported, unread):
+        shop.fake.cancel(order)
+    shop.settle()
+    assert shop.problems() == []
