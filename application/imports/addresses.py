@@ -13,6 +13,8 @@ from orderwright.application.amounts import SCIENTIFIC_NOTATION
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
 
+GARBLED = "has characters that were lost or garbled by a wrong encoding"
+
 _LANGUAGES = ("en", "de", "fr", "es", "it", "nl", "pt", "pl", "sv", "da", "nb", "fi", "cs", "tr", "ru", "ja", "zh")
 _OTHER_NAMES = {
     "GB": ("UK", "Great Britain", "England", "Scotland", "Wales", "Northern Ireland", "Großbritannien"),
@@ -49,9 +51,8 @@ def shipping_address(parts: Mapping[str, str]) -> dict[str, str]:
     if not address:
         return address
     if _DAMAGED_TEXT.search(" ".join(address.values())):
-        cause = "has characters that were lost or garbled by a wrong encoding"
         raise CommandRefused(
-            f"{cause}; submit the original export from the shop, or save your spreadsheet in the CSV UTF-8 format",
+            f"{GARBLED}; submit the original export from the shop, or save your spreadsheet in the CSV UTF-8 format",
             field="ship_to",
         )
     country = address["country"] = _country_code(address.get("country", ""))

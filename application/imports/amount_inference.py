@@ -23,7 +23,10 @@ class TotalMismatch(CommandRefused):
 
 @dataclass(slots=True, kw_only=True)
 class ExportedLine:
-    """An order line. `amount` is the price of all units after `discount`."""
+    """An order line. `amount` is the price of all units after `discount`.
+
+    `text` is the personalization. `text_with_variant` also has the variant's options, as earlier releases stored it.
+    """
 
     sku: str
     name: str
@@ -34,6 +37,7 @@ class ExportedLine:
     digital: bool = False
     line_id: str = ""
     text: str = ""
+    text_with_variant: str = ""
     weight_g: int = 0
 
 

@@ -5,7 +5,7 @@ The conversion rules in this module are the same for all export formats.
 
 import re
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
@@ -101,6 +101,7 @@ class ImportOptions:
     """The user's choices for a conversion. `zone` applies to local times. `stores` are the warehouse IDs.
 
     `is_file` is false for a connected shop, whose errors must not recommend the options of a file import.
+    `shipping_methods` maps the names of such a shop's methods to services.
     """
 
     id_prefix: str = ""
@@ -110,11 +111,16 @@ class ImportOptions:
     zone: tzinfo = UTC
     stores: tuple[str, ...] = ()
     is_file: bool = True
+    shipping_methods: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(slots=True, kw_only=True)
 class Details:
-    """Everything about an exported order except its IDs, date, status and amounts."""
+    """Everything about an exported order except its IDs, date, status and amounts.
+
+    `all_methods` names every shipping method, if the format can have several. `region_code` is the shop's own code of
+    the region in `ship_to`, if that has the name or nothing instead.
+    """
 
     ship_to: Mapping[str, str]
     bill_to: Mapping[str, str]
@@ -123,7 +129,8 @@ class Details:
     email: str
     phone: str
     note: str
-    has_several_methods: bool = False
+    all_methods: Collection[str] = ()
+    region_code: str = ""
     gift_message: str = ""
     channel: str = ""
     language: str = ""
@@ -186,7 +193,9 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
                 **_lines_and_amounts(amounts, payer, options, warnings),
             }
             check_balance(amounts, order["total"], warnings, is_unpaid=bool(reasons))
-            order |= _optional_fields(details, _service(details, order["shipping"], warnings), options, warnings)
+            order |= _optional_fields(
+                details, _service(details, order["shipping"], options, warnings), options, warnings
+            )
             order |= _date_field(date, ordered_at, exported.date_format, warnings)
     except CommandRefused as error:
         raise Refusal([FieldError(field=error.field or "order", reason=error.reason)], order_id=order_id) from error
@@ -207,6 +216,28 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
 def is_tip(line: ExportedLine) -> bool:
     """Return whether the line is a tip, which Shopify lists among the products."""
     return line.digital and not line.sku and line.name.lower() in _TIP_NAMES
+
+
+def read_service(method: str, options: ImportOptions, *, has_address: bool, is_free: bool) -> tuple[str, bool]:
+    """Return the service for the name of a shipping method, and whether the name could also mean another service."""
+    if mapped := mapped_service(method, options):
+        return mapped, False
+    name = method[:200].lower()
+    shipped = "express" if _EXPRESS.search(name) else "standard"
+    by_carrier = has_address and _CARRIER_PICKUP.search(name)  # such as a parcel locker
+    if _PICKUP.search(name) and not by_carrier:
+        return "pick-up", False
+    if _LIKELY_PICKUP.search(name) or _PICKUP.search(name):
+        return "pick-up" if is_free and not by_carrier else shipped, True
+    may_be_pickup = _POSSIBLE_PICKUP.search(name) and not by_carrier
+    may_be_express = _POSSIBLE_EXPRESS.search(name) and shipped == "standard"
+    return shipped, bool(may_be_pickup or may_be_express)
+
+
+def mapped_service(method: str, options: ImportOptions) -> str:
+    """Return the service that the shop's settings give the method, or "". Case and spacing do not matter."""
+    words = method.casefold().split()
+    return next((service for name, service in options.shipping_methods.items() if name.casefold().split() == words), "")
 
 
 def _shop_changes(skipped: SkipReason | None, reasons: set[SkipReason]) -> tuple[ShopChange, ...]:
@@ -289,25 +320,22 @@ def _sku_from_name(name: str) -> str:
     return sku if len(sku) <= MAX_ID_LENGTH else f"{sku[: MAX_ID_LENGTH - 9]}~{sha256(sku.encode()).hexdigest()[:8]}"
 
 
-def _service(details: Details, shipping_fee: int, warnings: list[str]) -> str:
+def _service(details: Details, shipping_fee: int, options: ImportOptions, warnings: list[str]) -> str:
     """Return the shipping service, or an empty string for `standard`. Warn if the method could mean another one."""
-    method = details.shipping_method[:200].lower()
-    by_carrier = details.ship_to and _CARRIER_PICKUP.search(method)
-    service = "express" if _EXPRESS.search(method) else ""
-    if details.pickup or (_PICKUP.search(method) and not by_carrier):
-        service, is_doubtful = "pick-up", False
-    elif _LIKELY_PICKUP.search(method) or _PICKUP.search(method):
-        service, is_doubtful = service if by_carrier or shipping_fee else "pick-up", True
+    method = details.shipping_method
+    if details.pickup and not mapped_service(method, options):
+        service = "pick-up"
+        is_doubtful = False
     else:
-        is_doubtful = bool(_POSSIBLE_PICKUP.search(method) and not by_carrier)
-        is_doubtful |= bool(_POSSIBLE_EXPRESS.search(method) and not service)
-    if is_doubtful or details.has_several_methods:
-        doubt = "is one of several in the order" if details.has_several_methods else "is ambiguous"
-        warnings.append(
-            f"the shipping method {details.shipping_method[:60]!r} {doubt} and was read as {service or 'standard'}; "
-            "the names `Local pickup`, `Express` and `Standard` are unambiguous"
+        service, is_doubtful = read_service(
+            method, options, has_address=bool(details.ship_to), is_free=not shipping_fee
         )
-    return service
+    is_one_of_several = len(details.all_methods) > 1
+    if is_doubtful or is_one_of_several:
+        doubt = "is one of several in the order" if is_one_of_several else "is ambiguous"
+        advice = "; the names `Local pickup`, `Express` and `Standard` are unambiguous" if options.is_file else ""
+        warnings.append(f"the shipping method {method[:60]!r} {doubt} and was read as {service}{advice}")
+    return "" if service == "standard" else service
 
 
 def _optional_fields(details: Details, service: str, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:

@@ -103,7 +103,7 @@ class ShopifyOrder(ExportedOrder):
             ship_to=_address(ship_to),
             bill_to=_address(order.child("billing_address")),
             shipping_method=methods[0].text("title") if methods else "",
-            has_several_methods=len({method.text("title") for method in methods}) > 1,
+            all_methods={method.text("title") for method in methods},
             # Local pickup is a free shipping line named after the store, without a shipping address.
             pickup=bool(methods) and not ship_to.values and not self._money(methods[0], "price"),
             email=order.text("email", "contact_email"),

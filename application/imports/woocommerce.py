@@ -1,6 +1,7 @@
 """Parse an order in the JSON format of WooCommerce's REST API (v2 or v3) and webhooks."""
 
 import re
+from collections.abc import Collection
 from html import unescape
 
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine
@@ -29,7 +30,9 @@ _META_DATA = {
     # WooCommerce's order fulfillments, which are recorded separately from the order's status.
     "_fulfillment_status": {"fulfilled": SkipReason.FULFILLED, "partially_fulfilled": SkipReason.PARTIALLY_FULFILLED},
 }
-_PICKUP_METHODS = ("local_pickup", "legacy_local_pickup", "pickup_location")
+PICKUP_METHODS = ("local_pickup", "legacy_local_pickup", "pickup_location")
+_NO_REGION = frozenset({"CH", "DE", "HU", "NZ", "RS"})
+"""The countries for which WooCommerce has codes of states, although their postal addresses have none."""
 _HTML_TAG = re.compile(r"</?(span|a|p|b|strong|em|br)\b[^<>]*>")
 
 
@@ -81,7 +84,7 @@ class WooCommerceOrder(ExportedOrder):
         without_decimals = isinstance(order.values["total"], str) and order.text("total").isdecimal()
         return ExportedAmounts(
             currency=currency,
-            lines=[_line(item, currency) for item in order.children("line_items")],
+            lines=[_line(item, currency, self._variant_options(item)) for item in order.children("line_items")],
             fees=[
                 (as_label(plain_text(fee.text("name"))) or "Fee", fee.amount("total", currency))
                 for fee in order.children("fee_lines")
@@ -104,55 +107,92 @@ class WooCommerceOrder(ExportedOrder):
                 field="parent_id",
             )
         billing, shipping, methods = order.child("billing"), order.child("shipping"), order.children("shipping_lines")
-        shipped = [method for method in methods if not method.text("method_id").startswith(_PICKUP_METHODS)]
+        shipped = [method for method in methods if not method.text("method_id").startswith(PICKUP_METHODS)]
+        ship_to = shipping if shipping.text("address_1", "address_2", "city") else billing
         return Details(
-            ship_to=_address(shipping if shipping.text("address_1", "address_2", "city") else billing),
-            bill_to=_address(billing),
-            shipping_method=(shipped or methods)[0].text("method_title") if methods else "",
-            has_several_methods=len({method.text("method_title") for method in methods}) > 1,
+            ship_to=self._address(ship_to),
+            bill_to=self._address(billing),
+            region_code=plain_text(ship_to.text("state")),
+            shipping_method=plain_text((shipped or methods)[0].text("method_title")) if methods else "",
+            all_methods={plain_text(method.text("method_title")) for method in methods},
             pickup=bool(methods) and not shipped,
             email=billing.text("email"),
             phone=shipping.text("phone") or billing.text("phone"),
             note=plain_text(order.text("customer_note")),
         )
 
+    def _variant_options(self, item: JsonObject) -> Collection[tuple[str, str]]:
+        """Return the labels and values that the line's variation fixes. Only the catalog has them, and not a file."""
+        return ()
+
+    def _region_name(self, country: str, code: str) -> str:
+        """Return what to print for a state. Only the shop has the names, and not a file."""
+        return code
+
+    def _address(self, address: JsonObject) -> dict[str, str]:
+        country = address.text("country")
+        parts = {
+            "name": f"{address.text('first_name')} {address.text('last_name')}",
+            "company": address.text("company"),
+            "street": address.text("address_1"),
+            "street2": address.text("address_2"),
+            "city": address.text("city"),
+            "region": "" if country in _NO_REGION else self._region_name(country, address.text("state")),
+            "postal_code": address.text("postcode"),
+            "country": country,
+        }
+        return {name: plain_text(text) for name, text in parts.items()}
+
     def _negative_fee_tax(self, currency: str) -> int:
         """Return the tax of negative fees. Plugins use them as discounts, which leave the lines' tax unchanged."""
         return sum(min(fee.amount("total_tax", currency), 0) for fee in self._order.children("fee_lines"))
 
 
-def _line(item: JsonObject, currency: str) -> ExportedLine:
+def _line(item: JsonObject, currency: str, variant_options: Collection[tuple[str, str]]) -> ExportedLine:
+    """Read a line. Its visible meta data is personalization, except for a backorder and for what the SKU implies.
+
+    An option that the variation leaves open ("Any size") stays personalization, because only the text tells the picker.
+    """
     item.require("total")
     amount = item.amount("total", currency)
-    options = [
-        f"{entry.text('display_key', 'key')}: {entry.text('display_value', 'value')}"
-        for entry in item.children("meta_data")
-        if not entry.text("key").startswith("_") and isinstance(entry.values.get("value"), str) and entry.text("value")
-    ]
+    name = plain_text(item.text("name"))
+    values_in_name = _variant_values(item)
+    visible = []
+    personal = []
+    for entry in item.children("meta_data"):
+        key = entry.text("key")
+        if key.startswith("_") or not isinstance(entry.values.get("value"), str) or not entry.text("value"):
+            continue
+        label = entry.text("display_key", "key")
+        value = entry.text("display_value", "value")
+        visible.append(f"{label}: {value}")
+        value_name = plain_text(value).casefold()
+        if key == key.lower() and value_name in values_in_name:  # the key of an attribute is a lowercase slug
+            values_in_name.remove(value_name)
+        elif (plain_text(label), plain_text(value)) in variant_options:
+            name += f", {plain_text(value)}"
+        elif key != "Backordered":
+            personal.append(f"{label}: {value}")
     return ExportedLine(
         sku=item.text("sku"),
-        name=plain_text(item.text("name")),
+        name=name,
         quantity=item.quantity("quantity"),
         amount=amount,
         discount=max(item.amount("subtotal", currency) - amount, 0),
         tax=item.amount("total_tax", currency),
         line_id=item.text("id"),
-        text=plain_text("; ".join(options)),
+        text=plain_text("; ".join(personal)),
+        text_with_variant=plain_text("; ".join(visible)),
     )
 
 
-def _address(address: JsonObject) -> dict[str, str]:
-    parts = {
-        "name": f"{address.text('first_name')} {address.text('last_name')}",
-        "company": address.text("company"),
-        "street": address.text("address_1"),
-        "street2": address.text("address_2"),
-        "city": address.text("city"),
-        "region": address.text("state"),
-        "postal_code": address.text("postcode"),
-        "country": address.text("country"),
-    }
-    return {name: plain_text(text) for name, text in parts.items()}
+def _variant_values(item: JsonObject) -> list[str]:
+    """Return the values at the end of a variation's name: `m` and `blue` for `Shirt - M, Blue`."""
+    if item.text("variation_id") in {"", "0"}:
+        return []
+    name = plain_text(item.text("name")).removeprefix(plain_text(item.text("parent_name")))
+    _, *suffixes = re.split(" [-\u2013] ", name, maxsplit=1)
+    return [value.rpartition(": ")[2] for suffix in suffixes for value in suffix.casefold().split(", ")]
 
 
 def plain_text(html: str) -> str:

@@ -2,7 +2,8 @@
 
 from dataclasses import replace
 
-from orderwright.application.imports.order_conversion import ImportOptions, SkipReason, convert
+from orderwright.application.imports.addresses import GARBLED
+from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert, read_service
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
@@ -13,9 +14,33 @@ _PERSONAL = ("ship_to", "bill_to", "email", "phone", "note", "billing", "shippin
 
 def to_submission(order: OrderSnapshot, options: ImportOptions) -> OrderSubmission:
     """Convert the order whatever its status. Raises `Refusal`."""
+    return parse_order(encode_order(_convert(order, options).order or {}))
+
+
+def conversion_warnings(order: OrderSnapshot, options: ImportOptions) -> list[str]:
+    """Return what a file import of this valid order would warn about."""
+    return [f"warning: {warning}" for warning in _convert(order, options).warnings]
+
+
+def service_doubt(order: OrderSnapshot, options: ImportOptions) -> str:
+    """Return why the shipping service of this valid order would be a guess and how to settle it, or an empty string."""
+    details = order.exported.details()
+    if details.pickup:
+        return ""
+    services = set()
+    for method in sorted({details.shipping_method, *details.all_methods}):
+        service, is_doubtful = read_service(method, options, has_address=bool(details.ship_to), is_free=False)
+        if is_doubtful:
+            return f"has the ambiguous shipping method {method[:60]!r}; map it in the shop's setting shipping_methods"
+        services.add(service)
+    if len(services) > 1:
+        return f"has shipping methods for several services ({', '.join(sorted(services))}); keep only one in the shop"
+    return ""
+
+
+def _convert(order: OrderSnapshot, options: ImportOptions) -> ShopOrder:
     reasons = set() if order.collected else {SkipReason.UNPAID}
-    converted = convert(order.exported, replace(options, is_file=False), reasons)
-    return parse_order(encode_order(converted.order or {}))
+    return convert(order.exported, replace(options, is_file=False), reasons)
 
 
 def describe_refusal(refusal: CommandRefused) -> str:
@@ -27,6 +52,8 @@ def describe_refusal(refusal: CommandRefused) -> str:
 
 
 def _reason(error: FieldError) -> str:
+    if error.reason.startswith(GARBLED):
+        return f"{GARBLED}, such as a question mark before a letter; correct the address in the shop"
     return "is missing or invalid" if error.field.startswith(_PERSONAL) else error.reason
 
 

@@ -1,26 +1,28 @@
-"""Apply an address that changed in the connected shop, and report changes of the service, personalization or total.
+"""Apply an address that changed in the connected shop, and report changes of the service, texts or total.
 
 A read stores no personal data. It stores a keyed hash of each value that differs from the order as imported, and an
 empty string for a value that does not. A value has changed if its hash differs from that of the last read.
 """
 
 import re
+from unicodedata import normalize
 
 import orjson
 from msgspec import structs
 
 from orderwright.application.imports.addresses import shipping_address
 from orderwright.application.imports.order_conversion import ImportOptions
+from orderwright.application.orders.add_comment import AddComment
 from orderwright.application.orders.commands import ChangeAddress
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.conversion import describe_refusal, to_submission
+from orderwright.application.shops.conversion import describe_refusal, service_doubt, to_submission
 from orderwright.application.shops.draft import Draft
-from orderwright.application.submission import parse_ship_to
+from orderwright.application.submission import OrderSubmission, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Service
 from orderwright.domain.personal import Person
-from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
 from orderwright.domain.values import Address, Money
 
 
@@ -37,10 +39,12 @@ def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
         address = _address(order)
     except CommandRefused:
         return _hash(draft, "invalid")
-    is_from_file = bool(draft.last_read.line_ids)  # only an order from a file needs its line IDs matched
-    if address == original.ship_to or (is_from_file and _comparable(address) == _comparable(original.ship_to)):
+    # Files and earlier releases stored the shop's code of the region instead of its name.
+    with_code = structs.replace(address, region=order.exported.details().region_code or address.region)
+    is_same_in_file = bool(draft.last_read.line_ids) and _comparable(address) == _comparable(original.ship_to)
+    if original.ship_to in (address, with_code) or is_same_in_file:
         return ""
-    return _hash(draft, structs.astuple(address))
+    return _hash(draft, structs.astuple(with_code))
 
 
 def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None:
@@ -50,7 +54,7 @@ def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None
     draft.update_read(address=address_hash(draft, order, original))
     if draft.new_read.address == draft.last_read.address:
         return
-    problem = "parcels had already shipped" if draft.shipped() and not draft.last_read.is_finished else ""
+    problem = "parcels had already shipped" if has_shipped(draft.view) and not draft.last_read.is_finished else ""
     if can_still_ship(draft.view):
         try:
             refusal = draft.run(ChangeAddress, address=_address(order))
@@ -70,25 +74,54 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
         return
     placed = draft.view.order.original or draft.view.placed
     before = draft.last_read
-    texts = {line.line_id: dict(original.line_texts).get(line.number, "") for line in placed.ordered_lines()}
-    changed = []
-    for line in submission.lines:
-        text = line.text or ""
-        if texts.get(line.line_id or "?", text) != text:  # a new line has no earlier text to differ from
-            changed.append(line)
-    changes = [f"the options or personalization of {line.sku}" for line in changed]
+    changed_texts = _changed_texts(draft, order, submission, original)
+    changes = [f"the options or personalization of {sku}" for sku, _ in changed_texts]
+    new_values = [text for _, text in changed_texts]
     if submission.service != placed.service:
         changes.append(f"the shipping service ({submission.service})")
-    details = _hash(draft, [changes, [line.text for line in changed]]) if changes else ""
+    has_new_note = _words(submission.note) != _words(original.note)
+    if has_new_note:
+        changes.append("the customer's note (see the order's comments)")
+        new_values.append(submission.note)
+    details = _hash(draft, [changes, new_values]) if changes else ""
     draft.update_read(details=details, total=submission.total)
     if details != before.details and can_still_ship(draft.view):
-        draft.conflict(f"{' and '.join(changes[:5]) or 'the service or personalization'} changed in the shop")
+        draft.conflict(f"{' and '.join(changes[:5]) or 'the service, note or personalization'} changed in the shop")
+        if has_new_note:
+            draft.run(
+                AddComment, note=f"The slip shows the old note. The shop now has: {submission.note or 'no note'}"[:1000]
+            )
+    doubt = service_doubt(order, options) if order.updated_at > before.modified_at else ""
+    if doubt and can_still_ship(draft.view):
+        draft.conflict(f"the order was imported as {placed.service}, but {doubt}", once=True)
     has_new_total = before.total not in {0, submission.total}  # 0: imported in another currency, so unknown
     is_explained = draft.new_read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
     if has_new_total and not is_explained and can_still_ship(draft.view):
         old = format_money(Money(amount=before.total, currency=order.currency))
         new = format_money(Money(amount=submission.total, currency=order.currency))
         draft.conflict(f"the total changed in the shop from {old} to {new}")
+
+
+def _changed_texts(
+    draft: Draft, order: OrderSnapshot, submission: OrderSubmission, original: Person
+) -> list[tuple[str, str | None]]:
+    """Return the SKU and the current text of each imported line whose personalization differs in the shop."""
+    placed = draft.view.order.original or draft.view.placed
+    texts = dict(original.line_texts)
+    imported = {line.line_id: texts.get(line.number, "") for line in placed.ordered_lines() if line.line_id}
+    with_variant = {line.line_id: line.text_with_variant for line in order.exported.amounts().lines}
+    changed = []
+    for line in submission.lines:
+        if line.line_id not in imported:
+            continue
+        full_text = with_variant[line.line_id] or line.text
+        if _words(imported[line.line_id]) not in (_words(line.text), _words(full_text)):
+            changed.append((line.sku, full_text))
+    return changed
+
+
+def _words(text: str | None) -> list[str]:
+    return normalize("NFC", text or "").split()
 
 
 def _address(order: OrderSnapshot) -> Address:
