@@ -81,6 +81,7 @@ class RoleGroup:
     def add(self, name: str, create: Callable[[HeartbeatPort], Process], *, stops_last: bool = False) -> Process:
         """Create a role with its own heartbeat, and return it."""
         heartbeat_file = self._runtime.heartbeat(name)
+        heartbeat_file.beat(reached=False)  # or a probe would overlook a role that hangs before its first beat
         readiness = _Readiness(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
         process = create(readiness)
         self._roles[name] = _Role(

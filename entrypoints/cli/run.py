@@ -64,6 +64,7 @@ def run(  # noqa: PLR0913 - one parameter per option
         if with_parent:
             stop_with_parent()
         runtime.gateway.refuse_harmful_simulation()
+        runtime.gateway.require_settings()
         raise_open_file_limit(OPEN_FILES)
         roles = RoleGroup(runtime)
         _add_background_roles(roles, runtime, omitted=omitted)
