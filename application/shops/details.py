@@ -41,7 +41,7 @@ def address_hash(draft: Draft, order: OrderSnapshot, original: Person) -> str:
         return _hash(draft, "invalid")
     # Files and earlier releases stored the shop's code of the region instead of its name.
     with_code = structs.replace(address, region=order.exported.details().region_code or address.region)
-    is_same_in_file = bool(draft.last_read.line_ids) and _comparable(address) == _comparable(original.ship_to)
+    is_same_in_file = draft.lacks_line_ids() and _comparable(address) == _comparable(original.ship_to)
     if original.ship_to in (address, with_code) or is_same_in_file:
         return ""
     return _hash(draft, structs.astuple(with_code))

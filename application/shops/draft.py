@@ -8,6 +8,7 @@ from msgspec import structs
 
 from orderwright.application.commands.command import CommandContext, OrderCommand
 from orderwright.application.shops.api import OrderSnapshot
+from orderwright.application.shops.line_matching import match_edited_lines, match_file_lines, shop_line_id
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -17,7 +18,7 @@ from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, after, on_order
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopLine, ShopOrderRead
 from orderwright.domain.process.shops.changes import can_still_ship
-from orderwright.domain.values import OrderLine, Units, by_line
+from orderwright.domain.values import Units, by_line
 
 
 class Draft:
@@ -31,6 +32,7 @@ class Draft:
         self.context = context
         self.order_id = decode_id(view.order_id)
         self.changes: Changes = ()
+        self.match_lines(last_read.lines)
 
     def add(self, changes: Changes) -> None:
         self.changes += changes
@@ -74,28 +76,27 @@ class Draft:
         hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=self.context.actor, at=self.context.now)
         self.add(on_order(self.view, hold))
 
-    def shop_id(self, line: OrderLine) -> str:
-        """Return the ID of the shop's line to which this line belongs, or "" if there is none.
+    def match_lines(self, shop_lines: Sequence[ShopLine]) -> None:
+        """Match the lines that an operator added or swapped to these lines of the shop."""
+        self.update_read(line_ids=match_edited_lines(self.view, self.new_read.line_ids, shop_lines))
 
-        A line from a file may lack an ID, so `first_read` has matched one to its number. A swapped line uses the match
-        of the line that it replaces. Any other line from an edit belongs to the shop's only line with its SKU.
-        """
-        if line.line_id:
-            return line.line_id
-        matched_ids = dict(enumerate(self.new_read.line_ids, 1))
-        if line_id := matched_ids.get(line.replaces or line.number):
-            return line_id
-        same_sku = [other.id for other in self.new_read.lines if other.sku == decode_id(line.sku)]
-        is_added = line.edit and not line.bundle
-        return same_sku[0] if is_added and len(same_sku) == 1 else ""
+    def lacks_line_ids(self) -> bool:
+        """Return whether the order came from a file that does not have the IDs of the shop's lines."""
+        return any(not (line.line_id or line.edit or line.digital) for line in self.view.placed.ordered_lines())
 
     def by_shop_line(self, units: tuple[Units, ...]) -> dict[str, Counter[int]]:
-        """Return quantities by line number for each of the shop's lines. Complete bundles count as their line."""
+        """Group the units by the ID of the shop's line, and within each group by our line number.
+
+        A complete bundle counts as one unit of its line. Downloads are omitted, unless the shop expects them to ship.
+        """
         placed = self.view.placed
-        grouped = dict[str, Counter[int]]()
         lines = placed.lines_by_number()
+        physical_ids = {line.id for line in self.new_read.lines}
+        grouped = dict[str, Counter[int]]()
         for number, quantity in by_line(as_ordered(placed.bundles, units)).items():
-            if line_id := self.shop_id(lines[number]):
+            line_id = shop_line_id(lines[number], self.new_read.line_ids)
+            is_download = lines[number].digital and line_id not in physical_ids
+            if line_id and not is_download:
                 grouped.setdefault(line_id, Counter())[number] = quantity
         return grouped
 
@@ -130,10 +131,9 @@ def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRea
     """Describe the order as it was imported, so that comparing it with the shop finds the changes since then."""
     placed = view.order.original or view.placed
     lines = [line for line in placed.ordered_lines() if not line.digital]
-    line_ids = _match_by_sku([line for line in lines if not line.line_id], order.lines)
+    line_ids = match_file_lines(lines, order.lines)
     as_read = [
-        ShopLine(id=line.line_id or line_ids[line.number], sku=decode_id(line.sku), quantity=line.quantity)
-        for line in lines
+        ShopLine(id=shop_line_id(line, line_ids), sku=decode_id(line.sku), quantity=line.quantity) for line in lines
     ]
     is_same_currency = order.currency == placed.total.currency
     overpaid = max(0, (order.received or 0) - placed.total.amount)  # for goods that were removed before the import
@@ -146,19 +146,6 @@ def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRea
         shop_sends_emails=False,
         at=placed.placed_at,
         total=placed.total.amount if is_same_currency else 0,  # 0 means unknown, and is never compared
-        line_ids=tuple(line_ids.get(number, "") for number in range(1, max(line_ids, default=0) + 1)),
+        line_ids=line_ids,
         surplus=overpaid if is_same_currency else 0,
     )
-
-
-def _match_by_sku(lines: Sequence[OrderLine], candidates: Sequence[ShopLine]) -> dict[int, str]:
-    """Return the ID of a shop's line for each line number. Among equal SKUs, prefer an equal quantity."""
-    line_ids = {}
-    for line in lines:
-        same_sku = [other for other in candidates if other.sku == decode_id(line.sku)]
-        same_quantity = [other for other in same_sku if other.quantity == line.quantity]
-        match = next(iter(same_quantity or same_sku), None)
-        # The shop has no line with an invented ID, so the comparison treats that line as removed.
-        line_ids[line.number] = match.id if match else f"line-{line.number}"
-        candidates = [other for other in candidates if other is not match]
-    return line_ids

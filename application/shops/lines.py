@@ -41,11 +41,13 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
     lines = _with_virtual_lines(draft, order)
     if lines == draft.last_read.lines:
         return True
+    draft.match_lines(lines)
+    draft.update_read(lines=lines)
     difference = _compare(draft, lines)
     state = draft.view.order
     if state.editing or (state.cancelling and difference.add):
+        draft.update_read(lines=draft.last_read.lines)
         return False
-    draft.update_read(lines=lines)
     difference.doubts += _doubts(draft, order, lines)
     if not difference.doubts and (difference.add or difference.remove):
         try:
@@ -87,7 +89,7 @@ def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, .
     except CommandRefused:
         virtual = []
     ids = {line.line_id for line in virtual}
-    skus = {line.sku for line in virtual} if draft.last_read.line_ids else set()  # a file has no line IDs
+    skus = {line.sku for line in virtual} if draft.lacks_line_ids() else set()
     now_virtual = [line for line in missing if line.id in ids or line.sku in skus]
     return tuple(sorted([*order.lines, *now_virtual], key=lambda line: line.id))
 
@@ -177,7 +179,7 @@ def _new_lines(order: OrderSnapshot, added: Counter[str], options: ImportOptions
         if not quantity:
             continue
         if line.text:
-            raise CommandRefused(f"the added units of {line.sku} have options or personalization")
+            raise CommandRefused(f"the added units of {line.sku} are personalized")
         new_line = NewLine(
             sku=line.sku,
             quantity=quantity,

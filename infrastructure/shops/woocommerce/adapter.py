@@ -9,6 +9,7 @@ from typing import cast
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
 from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
 from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection import is_body_too_large
@@ -49,20 +50,28 @@ class WooCommerceApi:
             with suppress(CommandRefused):  # the snapshot reports it
                 keys.update(map(product_key, JsonObject(order).children("line_items")))
         kinds = self._catalog.kinds(keys)
-        return {
-            each: snapshot(orders[each], self._settings, kinds, partial(self._related, each))
+        snapshots = {
+            each: snapshot(orders[each], self._settings, kinds, partial(self._related, each), self._catalog)
             for each in wanted
             if each in orders
         }
+        for found in snapshots.values():
+            with suppress(CommandRefused):
+                found.exported.details()  # fetches the names of states now, so that no command waits for the shop
+        return snapshots
 
     def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
-        """Mark the order before adding the note, so that `read` looks for the note whenever it can exist."""
+        """Mark the order before adding the note, so that `read` looks for the note whenever it can exist.
+
+        Without a tracking number, the note only repeats the names of the goods, so the customer does not get it.
+        """
         source, path = _source(order), f"/orders/{order.id}"
         if not meta_data(source).has(REPORTED):
             marked = self._client.post(path, {"meta_data": [{"key": REPORTED, "value": "1"}]}, _fields="id,meta_data")
             if not meta_data(JsonObject(marked)).has(REPORTED):
                 raise Poison(f"the shop did not store the order's meta key {REPORTED}; a plugin may be removing it")
-        self._client.post(f"{path}/notes", {"note": note_text(source, parcel), "customer_note": notify})
+        note = {"note": note_text(source, parcel), "customer_note": notify and bool(parcel.tracking)}
+        self._client.post(f"{path}/notes", note)
 
     def complete(self, order: OrderSnapshot) -> None:
         """Complete an open order, and undo that if its status changed just before.
@@ -74,7 +83,7 @@ class WooCommerceApi:
         if not current or _essentials(JsonObject(current)) != _essentials(_source(order)):
             return
         changes: list[Resource] = [{"id": current["id"]}, {"id": current["id"], "status": "completed"}]
-        before, after = self._client.update("/orders", changes)
+        before, after = self._client.update("/orders", changes, "status")
         if code := error_code(after.get("error")):
             raise Poison(f"the shop refused to complete the order ({code})")
         if before.get("status") not in (None, "completed", *self._settings.ship_statuses):
@@ -87,6 +96,22 @@ class WooCommerceApi:
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         return self._catalog.set_stock(quantities)
+
+    def shipping_methods(self) -> set[str]:
+        """Add the methods of recent orders to those of the zones, because a plugin can name its rates at checkout."""
+        methods = []
+        for zone in self._client.page("/shipping/zones", _fields="id").items:
+            offered = self._client.page(f"/shipping/zones/{zone['id']}/methods", _fields="id,title,method_id,enabled")
+            methods += [JsonObject(method) for method in offered.items if method.get("enabled")]
+        for order in self._client.page("/orders", _fields="id,shipping_lines").items:
+            with suppress(CommandRefused):  # the import reports an unreadable order
+                methods += JsonObject(order).children("shipping_lines")
+        titles = set()
+        for method in methods:
+            with suppress(CommandRefused):
+                if not method.text("method_id").startswith(PICKUP_METHODS):
+                    titles.add(plain_text(method.text("title", "method_title")))
+        return titles - {""}
 
     def check(self) -> Iterator[Finding]:
         return check_shop(self._client, self._settings)

@@ -1,15 +1,24 @@
-"""Products and variations: what order lines refer to, and their stock."""
+"""What orders refer to: products and variations with their stock, and the names of states."""
 
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Literal, NamedTuple, TypeVar
 
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import Product, StockResult
-from orderwright.domain.errors import Poison
-from orderwright.infrastructure.shops.woocommerce.client import PAGE_SIZE, Client, NoRoute, Resource, error_code
+from orderwright.domain.countries import COUNTRIES
+from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.infrastructure.shops.woocommerce.client import (
+    PAGE_SIZE,
+    Client,
+    NoRoute,
+    Refused,
+    Resource,
+    error_code,
+)
 
 T = TypeVar("T")
 Kind = Literal["physical", "virtual", "unidentified"]
@@ -17,8 +26,10 @@ Kind = Literal["physical", "virtual", "unidentified"]
 
 _FIELDS = "id,parent_id,type,name,sku,virtual,manage_stock,stock_quantity"
 _CACHE_S, _CACHE_SIZE = 60, 10_000
-# The reply to a batch contains whole products, and a sale between the check and the write is overwritten.
+# A sale between the check and the write is overwritten, so a batch is short.
 _STOCK_BATCH = 20
+_REGION_CODES = frozenset({"AU", "BR", "CA", "IN", "IT", "MX", "US"})
+"""The countries whose carriers expect the code of a state."""
 
 
 class ProductKey(NamedTuple):
@@ -40,13 +51,17 @@ class Catalog:
     def __init__(self, client: Client) -> None:
         self._client = client
         self._kinds: dict[ProductKey, Kind] = {}
+        self._options: dict[int, set[tuple[str, str]]] = {}
+        self._regions: dict[str, dict[str, str]] = {}
         self._expires = 0.0
         self._lists_all_variations = True
 
     def kinds(self, keys: set[ProductKey]) -> dict[ProductKey, Kind]:
         """Classify the products of order lines. An unidentified one is not cached, so a correction counts at once."""
         if time.monotonic() > self._expires or len(self._kinds) > _CACHE_SIZE:
-            self._kinds, self._expires = {}, time.monotonic() + _CACHE_S
+            self._kinds = {}
+            self._options = {}
+            self._expires = time.monotonic() + _CACHE_S
         kinds = {key: self._kinds[key] for key in keys if key in self._kinds}
         for batch in _batches(sorted(keys - kinds.keys()), PAGE_SIZE):
             found: dict[int, Resource] = {}
@@ -54,10 +69,28 @@ class Catalog:
                 if ids := {key.product for key in batch} - {0, *found}:
                     found |= self._find("/products", ids, status=status)
             variations = {key.variation: key.product for key in batch if key.variation and key.product in found}
-            found |= {item["id"]: item for item in self._variations({*variations.values()}, include=_join(variations))}
+            for item in self._variations({*variations.values()}, f"{_FIELDS},attributes", include=_join(variations)):
+                found[item["id"]] = item
+                self._options[item["id"]] = _options(item)
             kinds |= {key: _kind(key, found) for key in batch}
         self._kinds |= {key: kind for key, kind in kinds.items() if kind != "unidentified"}
         return kinds
+
+    def variant_options(self, key: ProductKey) -> set[tuple[str, str]]:
+        """Return the labels and values that a variation fixes, such as its size. Call `kinds` first."""
+        return self._options.get(key.variation, set())
+
+    def region_name(self, country: str, code: str) -> str:
+        """Return the shop's name for a state, such as Tokyo for JP13. Keep a code that carriers expect or it lacks."""
+        if not code or country not in COUNTRIES or country in _REGION_CODES:
+            return code
+        if country not in self._regions:
+            names = {}
+            with suppress(Refused, NoRoute, CommandRefused):
+                reply, _ = self._client.request(f"/data/countries/{country}", {})
+                names = {state.text("code"): state.text("name") for state in JsonObject(reply).children("states")}
+            self._regions[country] = names
+        return self._regions[country].get(code) or code
 
     def products(self) -> Iterator[Product]:
         for page in self._client.pages("/products", status="publish", _fields=_FIELDS):
@@ -65,9 +98,10 @@ class Catalog:
             for item in page.items:
                 if not (item["id"] in parents or item.get("virtual") or item.get("type") in ("grouped", "external")):
                     yield _product(item, None)
-            for item in self._variations(parents, status="publish"):
-                if not item.get("virtual") and item.get("parent_id") in parents:
-                    yield _product(item, parents[item["parent_id"]])
+            for item in self._variations(parents, _FIELDS, status="publish"):
+                parent_id = item.get("parent_id")
+                if not item.get("virtual") and isinstance(parent_id, int) and parent_id in parents:
+                    yield _product(item, parents[parent_id])
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> list[StockResult]:
         results: list[StockResult] = ["changed"] * len(quantities)
@@ -86,7 +120,11 @@ class Catalog:
                         for index, product in batch
                         if _quantity(current.get(product, {})) == quantities[index][0].quantity
                     }
-                    replies = self._client.update(path, list(writes.values())) if writes else []
+                    replies = (
+                        self._client.update(path, list(writes.values()), "manage_stock,stock_quantity")
+                        if writes
+                        else []
+                    )
                     for index, reply in zip(writes, replies, strict=True):
                         results[index] = _stock_result(reply, quantities[index][1])
                 except Poison as error:
@@ -97,15 +135,15 @@ class Catalog:
     def _find(self, path: str, ids: Iterable[int], status: str = "any") -> dict[int, Resource]:
         return {item["id"]: item for item in self._client.all(path, include=_join(ids), status=status, _fields=_FIELDS)}
 
-    def _variations(self, parents: Collection[int], **query: str) -> Iterator[Resource]:
+    def _variations(self, parents: Collection[int], fields: str, **query: str) -> Iterator[Resource]:
         if parents and self._lists_all_variations:
             try:
-                yield from self._client.all("/variations", parent=_join(parents), _fields=_FIELDS, **query)
+                yield from self._client.all("/variations", parent=_join(parents), _fields=fields, **query)
             except NoRoute:  # older versions list only the variations of one product
                 self._lists_all_variations = False
         if not self._lists_all_variations:
             for parent in parents:
-                for item in self._client.all(f"/products/{parent}/variations", _fields=_FIELDS, **query):
+                for item in self._client.all(f"/products/{parent}/variations", _fields=fields, **query):
                     yield item | {"parent_id": parent}
 
 
@@ -121,6 +159,14 @@ def _kind(key: ProductKey, found: dict[int, Resource]) -> Kind:
     if key.variation:
         return "physical" if product and key.sku != _sku(product) else "unidentified"
     return "unidentified" if _is_variable(product) else "physical"
+
+
+def _options(variation: Resource) -> set[tuple[str, str]]:
+    try:
+        attributes = JsonObject(variation).children("attributes")
+        return {(plain_text(each.text("name")), plain_text(each.text("option"))) for each in attributes}
+    except CommandRefused:
+        return set()
 
 
 def _product(item: Resource, parent: Resource | None) -> Product:

@@ -41,7 +41,8 @@ def _scan(client: Client, status: str, start: datetime, page: Page) -> Iterator[
     an order can change after the shop has sorted it.
     """
     while page.has_more:
-        if not page.items or (end := modified_at(page.items[-1])) < start:
+        end = max(map(modified_at, page.items), default=start - _SECOND)
+        if end < start:
             raise Transient("the shop does not filter orders by modification time; use WooCommerce 5.8 or later")
         period = _filter(status, start) | {"modified_before": _utc(max(end, start + _SECOND))}
         changes = (change for each in client.pages("/orders", **period) for change in _times(each))

@@ -13,9 +13,11 @@ from secrets import token_hex
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import quote, urlencode
 
+import structlog
+
 from orderwright.application.files.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
-from orderwright.infrastructure.gateways.connection import HttpResponse
+from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.response_classification import retry_after_s
 from orderwright.infrastructure.shops.platform import ShopContext
@@ -23,7 +25,14 @@ from orderwright.infrastructure.shops.platform import ShopContext
 PAGE_SIZE = 100
 Resource = dict[str, Any]
 
-_JSON_START = re.compile(r'\[\s*\{\s*"|\{\s*"|\[\]\s*\Z')
+log = structlog.get_logger()
+
+_JSON_START = re.compile(
+    r"<(?P<tag>script|style)\b.*?(?:</(?P=tag)>|\Z)|<!--.*?(?:-->|\Z)"  # HTML that can contain other JSON
+    r'|(?P<objects>\[\s*\{\s*"|\{\s*"|\[\s*(?:null|false)\s*[,\]])'
+    r"|(?<![^\s>\ufeff])(?P<empty>\[\])(?=\s*(?:<|\n|\Z))",
+    re.DOTALL,
+)
 _API_ADVICE = (
     "check that url is the shop's home page, that WooCommerce is active, that Settings > Permalinks in WordPress is "
     "not set to Plain, and that no firewall or maintenance page covers /wp-json/"
@@ -72,23 +81,29 @@ class Client:
     def post(self, path: str, body: object, **query: object) -> Resource:
         return _resource(self.request(path, query, body)[0])
 
-    def update(self, path: str, changes: list[Resource]) -> list[Resource]:
-        """Update objects in turn, and return one result for each. A result can have `error`."""
-        reply, _ = self.request(f"{path}/batch", {}, {"update": changes})
+    def update(self, path: str, changes: list[Resource], fields: str) -> list[Resource]:
+        """Update objects in turn, and return for each its `id` and these fields, or `error`."""
+        # WordPress selects the fields of a nested list only by position. Whole products can exceed the size limit.
+        names = ["id", "error", *fields.split(",")]
+        selection = ",".join(f"update.{index}.{name}" for index in range(len(changes)) for name in names)
+        reply, _ = self.request(f"{path}/batch", {"_fields": selection}, {"update": changes})
         results = _resources(reply.get("update") if isinstance(reply, dict) else None)
         if [result["id"] for result in results] != [change["id"] for change in changes]:
             raise OutcomeUnknown("the shop's reply to a batch does not list the objects that were sent")
         return results
 
-    def page(self, path: str, offset: int = 0, **query: object) -> Page:
+    def page(self, path: str, offset: int = 0, per_page: int = PAGE_SIZE, **query: object) -> Page:
         started = time.monotonic()
-        reply, headers = self.request(path, {"per_page": PAGE_SIZE, "offset": offset, **query})
-        items, total, now = _resources(reply), headers.get("x-wp-total", ""), datetime.now(UTC)
+        reply, headers = self.request(path, {"per_page": per_page, "offset": offset, **query})
+        # Without one of its refunds or notes, an order would be misread. Any other list is useful without an entry.
+        items = _resources(reply, skip_damaged=not path.startswith("/orders/"))
+        total = headers.get("x-wp-total", "")
+        now = datetime.now(UTC)
         with suppress(ValueError, OverflowError):
             now = parsedate_to_datetime(headers.get("date", "")).replace(tzinfo=UTC)
-        has_more = len(items) >= PAGE_SIZE
+        has_more = isinstance(reply, list) and len(reply) >= per_page
         if re.fullmatch(r"[0-9]{1,12}", total):  # PHP omits the header after it has printed a warning
-            has_more = int(total) > offset + PAGE_SIZE
+            has_more = int(total) > offset + per_page
         return Page(items, has_more, now - timedelta(seconds=time.monotonic() - started))
 
     def pages(self, path: str, **query: object) -> Iterator[Page]:
@@ -97,10 +112,17 @@ class Client:
         The API has only offsets, so each page must overlap the previous one. Otherwise the offset moves back.
         """
         offset = last_id = 0
+        size = PAGE_SIZE
         while True:
-            page = self.page(path, offset, orderby="id", order="asc", **query)
+            try:
+                page = self.page(path, offset, size, orderby="id", order="asc", **query)
+            except OutcomeUnknown as error:
+                if size <= 2 or not is_body_too_large(error):
+                    raise
+                size = max(size // 2, 2)
+                continue
             if offset and not (page.items and page.items[0]["id"] <= last_id):
-                offset = max(offset - PAGE_SIZE // 2, 0)
+                offset = max(offset - size // 2, 0)
                 continue
             yield page._replace(items=[item for item in page.items if item["id"] > last_id])
             if not page.has_more:
@@ -201,9 +223,16 @@ def error_code(reply: object) -> str:
 def _find_json(body: bytes) -> object:
     """Skip a byte order mark and PHP warnings around the JSON, but take none from a web page."""
     text = body.decode(errors="replace")
-    if (start := _JSON_START.search(text)) and "<html" not in text[: start.start()].lower():
+    start = None
+    for match in _JSON_START.finditer(text):
+        if match["objects"]:
+            start = match.start()
+            break
+        if match["empty"] and start is None:  # it may be part of a warning, so objects after it count instead
+            start = match.start()
+    if start is not None and "<html" not in text[:start].lower():
         with suppress(ValueError, RecursionError):
-            return json.JSONDecoder().raw_decode(text, start.start())[0]
+            return json.JSONDecoder().raw_decode(text, start)[0]
     return None
 
 
@@ -213,7 +242,12 @@ def _resource(reply: object) -> Resource:
     return reply
 
 
-def _resources(reply: object) -> list[Resource]:
+def _resources(reply: object, *, skip_damaged: bool = False) -> list[Resource]:
+    """Return the objects of a list. If several entries are damaged and none is valid, the reply itself is damaged."""
     if not isinstance(reply, list):
         raise OutcomeUnknown("the shop's reply is not a list; a plugin may be changing the REST API")
+    valid = [item for item in reply if isinstance(item, dict) and isinstance(item.get("id"), int)]
+    if skip_damaged and len(valid) < len(reply) and (valid or len(reply) == 1):
+        log.warning("the shop listed entries without an ID, which are skipped", count=len(reply) - len(valid))
+        return valid
     return [_resource(item) for item in reply]

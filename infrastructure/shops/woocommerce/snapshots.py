@@ -17,7 +17,7 @@ from orderwright.application.shops.api import OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.woocommerce import shipments
-from orderwright.infrastructure.shops.woocommerce.catalog import Kind, ProductKey, product_key
+from orderwright.infrastructure.shops.woocommerce.catalog import Catalog, Kind, ProductKey, product_key
 from orderwright.infrastructure.shops.woocommerce.client import NoRoute, Resource
 from orderwright.infrastructure.shops.woocommerce.shipments import meta_data
 
@@ -47,11 +47,15 @@ _STATUSES: dict[str, tuple[ShopStatus, str]] = {
 
 
 def snapshot(
-    order: Resource, settings: ShopSettings, kinds: Mapping[ProductKey, Kind], related: Related
+    order: Resource,
+    settings: ShopSettings,
+    kinds: Mapping[ProductKey, Kind],
+    related: Related,
+    catalog: Catalog | None = None,
 ) -> OrderSnapshot:
     """Return the snapshot. If part of the order is unreadable, it is blocked and `exported` raises."""
     source, name = JsonObject(order), str(order.get("status"))
-    exported, on_delivery = _ConnectedOrder(source, kinds), order.get("payment_method") == "cod"
+    exported, on_delivery = _ConnectedOrder(source, kinds, catalog), order.get("payment_method") == "cod"
     status, reason = _status(name, settings, on_delivery=on_delivery)
     with suppress(CommandRefused):
         if SkipReason.TEST in exported.skip_reasons():
@@ -92,9 +96,10 @@ def modified_at(order: Resource) -> datetime:
 class _ConnectedOrder(WooCommerceOrder):
     """An order with what the catalog says about its products."""
 
-    def __init__(self, order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> None:
+    def __init__(self, order: JsonObject, kinds: Mapping[ProductKey, Kind], catalog: Catalog | None) -> None:
         super().__init__(order)
         self._kinds = kinds
+        self._catalog = catalog
         self.problem: CommandRefused | None = None
 
     def amounts(self) -> ExportedAmounts:
@@ -111,6 +116,12 @@ class _ConnectedOrder(WooCommerceOrder):
                     field=f"lines[{index}].sku",
                 )
         return amounts
+
+    def _variant_options(self, item: JsonObject) -> set[tuple[str, str]]:
+        return self._catalog.variant_options(product_key(item)) if self._catalog else set()
+
+    def _region_name(self, country: str, code: str) -> str:
+        return self._catalog.region_name(country, code) if self._catalog else code
 
 
 def _status(name: str, settings: ShopSettings, *, on_delivery: bool) -> tuple[ShopStatus, str]:

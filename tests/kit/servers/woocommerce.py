@@ -49,6 +49,7 @@ class FakeWooCommerce(FakeShop):
             for number, topic in enumerate(("updated", "created", "deleted"), 1)
         ]
         self.lists_all_variations = True
+        self.zone_methods = [{"id": 1, "title": "Flat rate", "method_id": "flat_rate", "enabled": True}]
         self.orders, self.products = {}, {}
         self.notes, self.refunds, self.fulfillments = defaultdict(list), defaultdict(list), defaultdict(list)
         self._ids, self._skus, self._prices, self._emails = count(11), {}, {}, defaultdict(int)
@@ -74,6 +75,7 @@ class FakeWooCommerce(FakeShop):
                 "name": f"{sku} &amp; more",
                 "sku": sku,
                 "virtual": virtual,
+                "attributes": [],
                 "manage_stock": stock is not None,
                 "stock_quantity": stock,
             }
@@ -81,6 +83,14 @@ class FakeWooCommerce(FakeShop):
                 self.products[parent]["type"] = "variable"
             self._skus[sku], self._prices[product] = product, price
             return product
+
+    def add_variant(self, sku, *, price=1000, stock=0):
+        with self.lock:
+            parent = self._skus.get("SHIRT") or self.add_product("SHIRT", stock=None)
+            variation = self.add_product(sku, price=price, stock=stock, parent=parent)
+            size = sku.rpartition("-")[2]
+            self.products[variation] |= {"name": size, "attributes": [{"name": "Size", "slug": "size", "option": size}]}
+            return variation
 
     def checkout(self, units, *, paid=True, street="Torstraße 1", method=""):
         with self.lock:
@@ -151,6 +161,18 @@ class FakeWooCommerce(FakeShop):
         with self.lock:
             found = self._order(order, *self.statuses - {"trash"})
             found["shipping"] = found["shipping"] | {"address_1": street}
+            self._save(found)
+
+    def change_note(self, order, text):
+        with self.lock:
+            found = self._order(order, *self.statuses - {"trash"})
+            found["customer_note"] = text
+            self._save(found)
+
+    def change_shipping_method(self, order, title):
+        with self.lock:
+            found = self._order(order, *self.statuses - {"trash"})
+            found["shipping_lines"] = [found["shipping_lines"][0] | {"method_title": title}]
             self._save(found)
 
     def refund(self, order, units=None, *, amount=0, restock=True, with_quantities=True):
@@ -285,7 +307,7 @@ class FakeWooCommerce(FakeShop):
         if request.method != "GET" and not self.can_write:
             raise ApiError(401, "woocommerce_rest_authentication_error")
 
-    def _get(self, path, query, headers):  # noqa: PLR0911 - one case per route
+    def _get(self, path, query, headers):  # noqa: C901, PLR0911, PLR0912 - one case per route
         match path:
             case ["orders"]:
                 return [self._view_order(order) for order in _page(self._find_orders(query), query, headers)]
@@ -305,6 +327,12 @@ class FakeWooCommerce(FakeShop):
                 return self._list_products(set(map(int, query["parent"].split(","))), query, headers)
             case ["settings", group, name] if f"{group}/{name}" in self.options:
                 return {"id": name, "value": self.options[f"{group}/{name}"]}
+            case ["shipping", "zones"]:
+                return [{"id": 0}]
+            case ["shipping", "zones", 0, "methods"]:
+                return self.zone_methods
+            case ["data", "countries", "JP"]:
+                return {"code": "JP", "name": "Japan", "states": [{"code": "JP13", "name": "Tokyo"}]}
             case ["webhooks"]:
                 return _page(self.hooks, query, headers)
         raise ApiError(404, "rest_no_route")
@@ -402,14 +430,20 @@ class FakeWooCommerce(FakeShop):
     def _line(self, sku, quantity):
         product, line = self.products[self._skus[sku]], next(self._ids)
         self._line_skus[line] = sku
+        options = product["attributes"]
+        values = ", ".join(each["option"] for each in options)
         return RECORDINGS["order-partially-refunded"]["line_items"][0] | {
             "id": line,
-            "name": product["name"],
+            "name": (f"Shirt - {values}" if len(options) < 3 else "Shirt") if options else product["name"],
+            "parent_name": "Shirt" if options else None,
             "sku": sku,
             "product_id": product["parent_id"] or product["id"],
             "variation_id": product["parent_id"] and product["id"],
             "quantity": quantity,
-            "meta_data": [],
+            "meta_data": [
+                _meta(each["slug"], each["option"]) | {"display_key": each["name"], "display_value": each["option"]}
+                for each in options
+            ],
             **_amounts(self._prices[product["id"]] * quantity),
         }
 
@@ -490,6 +524,9 @@ def _page(items, query, headers):
 
 def _select(item, query):
     fields = query["_fields"].split(",") if "_fields" in query else item
+    if "update" in item and "_fields" in query:  # a field of a batch's result has the form update.0.id
+        results = enumerate(item["update"])
+        return {"update": [{key: each[key] for key in each if f"update.{n}.{key}" in fields} for n, each in results]}
     item = {name: item[name] for name in fields if name in item and name != "_stock_reduced"}
     if "include_meta" in query and "meta_data" in item:
         item["meta_data"] = [entry for entry in item["meta_data"] if entry["key"] in query["include_meta"].split(",")]

@@ -297,6 +297,44 @@ def test_replies_of_misconfigured_shops_are_read_or_explained():
     assert raised.value.retry_after_s == 7
 
 
+@pytest.mark.parametrize("body", [[], [{"id": 1, "note": "<p>[]</p>"}], {"id": 1}])
+def test_html_before_or_after_the_json_is_skipped(body):
+    notice = "<br />\n<b>Deprecated</b>:  Use of $rows[] or <b>[]</b> in <b>plugin.php</b> on line <b>10</b><br />\n"
+    extras = ["", notice, '<script>var a = {"id": 2};</script>', '<!-- {"cached": true} -->', "\nNotice: old call\n"]
+    for before in extras:
+        for after in extras:
+            assert (
+                decode(HttpResponse(status=200, headers={}, body=(before + json.dumps(body) + after).encode())) == body
+            )
+
+
+def test_large_products_are_listed_and_written(woo, connect):
+    for number in range(30):
+        product = woo.products[woo.add_product(f"P{number}", stock=1)]
+        product |= {"name": "n" * 60_000, "description": "d" * 60_000}
+    api = connect()
+
+    products = list(api.products())
+
+    assert [each.sku for each in products] == ["CUP", *(f"P{number}" for number in range(30))]
+    assert api.set_stock([(product, 7) for product in products]) == ["written"] * 31
+
+
+@pytest.mark.parametrize("junk", [None, False, {"code": "x"}])
+def test_a_damaged_entry_in_a_list_hides_no_other(woo, connect, junk):
+    since, orders, respond = woo.now, {woo.checkout({"CUP": 1}) for _ in range(2)}, woo.respond
+
+    def with_junk(request):
+        status, headers, body = respond(request)
+        return status, headers, json.dumps([junk, *json.loads(body)]).encode()
+
+    woo.respond, api = with_junk, connect()
+
+    assert {order for page in api.changes(since) for order in page.orders} == orders
+    assert api.read(list(orders)).keys() == orders
+    assert [each.sku for each in api.products()] == ["CUP"]
+
+
 def test_a_reply_without_a_length_is_accepted_only_if_it_is_complete(woo):
     def list_orders(body):
         with scripted_server(respond_with(b"HTTP/1.1 200 OK\r\n\r\n" + body)) as server, ExitStack() as stack:
