@@ -1,8 +1,10 @@
 """Read the recipes of bundles from a CSV file with one row per component."""
 
+from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
+from orderwright.application.bundles.catalog import MAX_COMPONENTS
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
@@ -31,7 +33,7 @@ def read_bundles(path: Path) -> tuple[dict[str, list[BundleComponent]], list[str
 
 
 def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleComponent]]:
-    seen = set[tuple[str, str]]()
+    seen = defaultdict[str, set[str]](set)
     ignored = set[str]()
     for location, cells, unrecognized in rows:
         if empty := [name for name in ("bundle", "component", "quantity") if not cells[name]]:
@@ -45,11 +47,13 @@ def _parse(table: Table, rows: Iterator[Row]) -> Iterator[tuple[str, BundleCompo
             table.warn(f"the column {name[:40]!r} was ignored; the optional columns are `price_weight` and `name`")
         bundle = decode_id(parse_id(cells["bundle"], "bundle", location))
         sku = decode_id(parse_id(cells["component"], "component", location))
-        if (bundle, sku) in seen:
+        if sku in seen[bundle]:
             raise CommandRefused(
                 f"{sku} is listed twice for {bundle}; list it once, with its total quantity", field=location
             )
-        seen.add((bundle, sku))
+        seen[bundle].add(sku)
+        if len(seen[bundle]) > MAX_COMPONENTS:
+            raise CommandRefused(f"{bundle} has more than {MAX_COMPONENTS} components; remove some", field=location)
         quantity = parse_units(cells["quantity"], "quantity", location)
         if not quantity:
             raise CommandRefused("quantity must be at least 1; remove the row to omit the component", field=location)

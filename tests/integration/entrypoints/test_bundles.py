@@ -94,6 +94,11 @@ def test_a_spreadsheet_export_is_read():
         ("set,pot,0,\n", "line 2: quantity must be at least 1"),
         ("set,pot,1,12.50\n", "line 2: price_weight must be a whole number"),
         ("set,pot,1,\nset,pot,1,\n", "line 3: pot is listed twice"),
+        pytest.param(
+            "".join(f"set,part{n},1,\n" for n in range(101)) + "set,pot,0,\n",
+            "line 102: set has more than 100 components",
+            id="too many components",
+        ),
         ("set,5.01E+12,1,\n", "line 2: the component was shortened"),
     ],
 )
