@@ -19,7 +19,7 @@ _GROUPED_INTEGER = re.compile(
 )
 _AMBIGUOUS_NUMBER = re.compile(r"[+-]?[0-9]{1,3}([.,])[0-9]{3}")
 _SCIENTIFIC_NOTATION = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
-_TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?", re.IGNORECASE)
+TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?", re.IGNORECASE)
 _FOOTNOTE = re.compile(r"(?!\S+ +\S+ +[+-]?[0-9]+$)[^,;|\t ]+ [^,;|\t]+")  # words, but not a row with other delimiters
 
 _QUANTITY = ("quantity", "qty", "units", "pieces", "pcs")
@@ -28,8 +28,9 @@ _ADJUSTED = ("adjustment", "change", "difference", "delta")
 _EXPECTED = ("expected", "ordered", "quantity ordered", "qty ordered", "ordered quantity", "ordered qty")
 _COUNTED = ("count", "counted", "stock", "in stock", "quantity on hand", "qty on hand")
 _WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code", "location", "site"))
-_SKU = Column("sku", ("variant sku", "product sku", "product code", "item code", "item no", "item number"))
-_NAMED_WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code"), required=False)  # a location may be a shelf
+SKU = Column("sku", ("variant sku", "product sku", "product code", "item code", "item no", "item number"))
+NAMED_WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code"), required=False)  # a location may be a shelf
+COUNT = Column("on_hand", (*_QUANTITY, *_COUNTED), numeric=True)
 DELIVERY = Column("delivery", ("delivery id", "purchase order", "po", "po number", "po no"), required=False)
 DATE = Column(
     "date", ("expected date", "expected on", "delivery date", "arrival date", "due date", "eta"), required=False
@@ -73,16 +74,18 @@ class StockTable:
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows. If any is invalid, raise `CommandRefused` with its line number before yielding the first."""
-        synonyms = _COUNTED if self.column == "on_hand" else _ADJUSTED if self.signed else _RECEIVED
+        synonyms = _ADJUSTED if self.signed else _RECEIVED
         quantity = Column(self.column, (*_QUANTITY, *(_EXPECTED if self.expected else synonyms)), numeric=True)
+        warehouse = NAMED_WAREHOUSE if self.warehouse else _WAREHOUSE
         table = Table(
-            self.path, (_NAMED_WAREHOUSE if self.warehouse else _WAREHOUSE, _SKU, quantity, *self.extra_columns)
+            self.path, (warehouse, SKU, COUNT if self.column == COUNT.name else quantity, *self.extra_columns)
         )
         yield from table.read(lambda rows: self._parse(table, rows))
         self.warnings[:] = table.warnings
 
     def _parse(self, table: Table, rows: Iterator[Row]) -> Iterator[StockRow]:
         count = total = 0
+        has_only_flags = True
         for location, cells, _ in rows:
             warehouse, sku, quantity = cells["warehouse"], cells["sku"], cells[self.column]
             if self.warehouse and sku:
@@ -90,11 +93,11 @@ class StockTable:
                     raise CommandRefused(
                         f"this row is for warehouse {warehouse[:32]}, not {self.warehouse}", field=location
                     )
-                is_label = not warehouse and (_TOTAL.fullmatch(sku) or (not quantity and _FOOTNOTE.fullmatch(sku)))
+                is_label = not warehouse and (TOTAL.fullmatch(sku) or (not quantity and _FOOTNOTE.fullmatch(sku)))
                 warehouse, sku = (sku, "") if is_label else (self.warehouse, sku)
             if not (warehouse and sku):
                 label, missing = warehouse or sku, "sku" if warehouse or self.warehouse else "warehouse"
-                is_total = _TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
+                is_total = TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
                 is_footnote = not quantity and (not label or _FOOTNOTE.fullmatch(label))
                 if not (is_total or is_footnote):
                     raise CommandRefused(
@@ -104,11 +107,17 @@ class StockTable:
                 table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
                 continue
             units = parse_units(quantity, self.column, location, signed=self.signed)
-            if count and units == total and (_TOTAL.fullmatch(sku) or _TOTAL.fullmatch(warehouse)):
+            has_only_flags = has_only_flags and units in {0, 1}
+            if count and units == total and (TOTAL.fullmatch(sku) or TOTAL.fullmatch(warehouse)):
                 raise CommandRefused("this looks like a totals row; remove it", field=location)
             count, total = count + 1, total + units
             extra = {column.name: cells[column.name] for column in self.extra_columns}
             yield StockRow(location, warehouse, parse_id(sku, "sku", location), units, extra)
+        header = table.header.names[table.header.indexes[self.column]]
+        is_woocommerce = {"id", "name", "instock"} <= set(map(normalize_header, table.header.names))
+        if count and has_only_flags and (header.endswith("?") or is_woocommerce):
+            problem = f"the column {header[:40]!r} is a flag, not a quantity; export the number of units too"
+            raise CommandRefused(problem, field=str(self.path))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -174,7 +183,7 @@ def parse_id(text: str, name: str, location: str) -> str:
 
 def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancellation]:
     for row in rows:
-        if _TOTAL.fullmatch(row.cells["order_id"]):
+        if TOTAL.fullmatch(row.cells["order_id"]):
             table.warn(f"{row.location} was skipped as a totals row")
         else:
             yield _parse_cancellation(row)

@@ -3,7 +3,7 @@
 import csv
 import re
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from itertools import islice
@@ -39,6 +39,9 @@ class Column:
     numeric: bool = False
     exact: bool = False
 
+    def is_among(self, normalized_headers: Container[str]) -> bool:
+        return any(normalize_header(name) in normalized_headers for name in (self.name, *self.synonyms))
+
 
 class Row(NamedTuple):
     """A data row. `cells` has every requested column; `unrecognized` names the other columns that hold a value."""
@@ -56,6 +59,7 @@ class Table:
         self._columns = columns
         self._warnings: list[str] = []
         self._warning_count = 0
+        self.header = Header(0, "", [], {}, ())  # that of the last read
 
     def read(self, parse: Callable[[Iterator[Row]], Iterable[T]]) -> Iterator[T]:
         """Yield the results of `parse`, but only after the whole file has been parsed without an error.
@@ -111,6 +115,7 @@ class Table:
         with self.open(TextLines(self._path), allow_footnote=needs_several_cells) as (header, rows):
             known = header.indexes.values()
             others = [(i, name or f"column {i + 1}") for i, name in enumerate(header.names) if i not in known]
+            self.header = header
             absent = {column.name: "" for column in self._columns}
             for line, cells in rows:
                 values = absent | {name: cells[index] for name, index in header.indexes.items()}

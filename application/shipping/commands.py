@@ -1,6 +1,7 @@
 """Commands that update a parcel's details or record its status, such as shipped, delivered or lost."""
 
 import re
+import unicodedata
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
@@ -119,7 +120,9 @@ class ShipParcel(WarehouseReport):
 
     def validate(self) -> dict[str, object]:
         names = {"tracking": (self.tracking or "").strip(), "carrier": (self.carrier or "").strip()}
-        for name, text in names.items():
+        # A carrier's name may have letters and combining marks of any script.
+        carrier = "".join("a" if unicodedata.category(char)[0] in "LM" else char for char in names["carrier"])
+        for name, text in (names | {"carrier": carrier}).items():
             if text and not _NAME.fullmatch(text):
                 raise CommandRefused(
                     "must be at most 64 letters, digits, spaces, dots, underscores, slashes or hyphens", field=name

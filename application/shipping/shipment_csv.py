@@ -6,21 +6,26 @@ from pathlib import Path
 
 from orderwright.application.files.csv_reader import Column, Row, Table
 from orderwright.application.shipping.batch_shipping import MAX_SHIPMENTS, Shipment
-from orderwright.application.stock_and_cancellation_csv import parse_id, parse_units
+from orderwright.application.stock_and_cancellation_csv import TOTAL, parse_id, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
 _COLUMNS = (
     Column("order_id", ("order", "order no", "order number")),
-    Column("tracking", ("tracking number", "tracking no", "tracking code", "tracking id")),
-    Column("carrier", ("carrier name", "shipping carrier", "tracking company", "courier"), required=False),
+    Column("tracking", ("tracking number", "tracking no", "tracking code", "tracking id", "shipment tracking number")),
+    Column(
+        "carrier",
+        ("carrier name", "shipping carrier", "shipment carrier", "tracking company", "courier"),
+        required=False,
+    ),
     Column("parcel", ("parcel no", "parcel number"), required=False, numeric=True),
     Column("quantity", ("qty", "quantity shipped", "qty shipped", "shipped quantity", "shipped qty"), required=False),
+    Column("voided", ("void flag", "is voided", "shipment voided"), required=False),
+    Column("return_label", ("is return label",), required=False),
 )
 _FORMATTED_NUMBER = re.compile(
     r"[0-9](?:[.,][0-9]+)?E\+?[0-9]{1,3}|[0-9]+[.,]0{1,2}|[0-9]{1,3}(?:[.,][0-9]{3})+(?:[.,]00)?", re.IGNORECASE
 )
-_TOTAL = re.compile(r"((grand |sub)?totals?|sum):?", re.IGNORECASE)
 
 
 def read_shipments(path: Path, carrier: str = "") -> tuple[list[Shipment], list[str]]:
@@ -28,7 +33,7 @@ def read_shipments(path: Path, carrier: str = "") -> tuple[list[Shipment], list[
     table = Table(path, _COLUMNS)
     shipments = list(table.read(lambda rows: _parse(table, rows, carrier)))
     if not shipments:
-        raise CommandRefused("the file has no rows below its header", field=str(path))
+        raise CommandRefused("the file has no rows with a parcel to ship", field=str(path))
     return shipments, table.warnings
 
 
@@ -37,8 +42,11 @@ def _parse(table: Table, rows: Iterator[Row], carrier: str) -> Iterator[Shipment
     for count, (location, cells, unrecognized) in enumerate(rows, 1):
         if count > MAX_SHIPMENTS:
             raise CommandRefused(f"a file is limited to {MAX_SHIPMENTS:,} rows; split the file", field=location)
-        if _TOTAL.fullmatch(cells["order_id"]):
+        if TOTAL.fullmatch(cells["order_id"]):
             table.warn(f"{location} was skipped as a totals row")
+            continue
+        if {cells["voided"].lower(), cells["return_label"].lower()} & {"true", "yes", "y", "1"}:
+            table.warn(f"{location} was skipped, because its label is voided or for a return")
             continue
         if not cells["order_id"]:
             raise CommandRefused("order_id is empty; enter the order's ID, or remove the row", field=location)

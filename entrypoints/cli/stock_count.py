@@ -1,5 +1,6 @@
 """`orderwright stock count`: set the stock on hand to counted quantities."""
 
+from collections import Counter
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
@@ -9,7 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.concurrency.batches import batches
+from orderwright.application.stock.count_file import CountFile
+from orderwright.application.stock_and_cancellation_csv import StockRow
 from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -44,7 +47,13 @@ def count(  # noqa: PLR0913 - one parameter per option
     ] = None,
     file: Annotated[
         Path | None,
-        typer.Option(help="CSV file of counted stock, with the columns `warehouse`, `sku` and `quantity`", exists=True),
+        typer.Option(help="CSV file with `warehouse`, `sku` and `quantity`, or a shop's or Odoo's export", exists=True),
+    ] = None,
+    location: Annotated[
+        list[str] | None, typer.Option(help="read only this location of an export; repeat it to add up several")
+    ] = None,
+    add_reserved: Annotated[
+        str | None, typer.Option(metavar="SHOP", help="add the units of this shop's open orders to its export")
     ] = None,
     at: Annotated[
         str | None,
@@ -69,10 +78,15 @@ def count(  # noqa: PLR0913 - one parameter per option
     if key:
         checked_id(key, "--key")
     counted_at = None if at is None else _time(cli, at)
+    has_negative_stock = False
     if file is None:
+        if location or add_reserved:
+            raise Usage("--location and --add-reserved need --file")
         rows = [stock_input.single_row(warehouse, sku, quantity)]
     elif key or dry_run or (at and not is_age(at)):
-        rows = _read(cli, StockTable(file, "on_hand", warehouse=warehouse or ""), sku, quantity)
+        reserved = _reserved_units(cli, add_reserved) if add_reserved else None
+        table = CountFile(path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved)
+        rows, has_negative_stock = _read(cli, table, sku, quantity)
     else:
         raise Usage(
             "--file needs --at with the date and time of the count, or an idempotency --key such as count-2026-11-23"
@@ -91,7 +105,8 @@ def count(  # noqa: PLR0913 - one parameter per option
         with progress("SKUs recorded") as show:
             run.record(show, dry_run=dry_run)
     _print_skus(cli, rows, run.skus, dry_run=dry_run)
-    return _summarize(cli, run.skus, dry_run=dry_run)
+    code = _summarize(cli, run.skus, dry_run=dry_run)
+    return PARTIAL if code == OK and has_negative_stock else code
 
 
 def _require_confirmation(cli: Cli, doubt: str, *, dry_run: bool) -> None:
@@ -107,13 +122,31 @@ def _time(cli: Cli, text: str) -> datetime:
         raise Usage(str(error)) from None
 
 
-def _read(cli: Cli, table: StockTable, *arguments: object) -> list[StockRow]:
+def _reserved_units(cli: Cli, shop: str) -> Counter[str]:
+    """Return, by SKU, the units that a shop has deducted from its stock for its open orders."""
+    from orderwright.entrypoints.bootstrap import shops
+
+    reserved = Counter[str]()
+    with cli.runtime() as runtime:
+        api = shops.connector(runtime, shop, dry_run=True).calls.api
+        for ids in batches({key for page in api.open_orders() for key in page.orders}, 100):
+            for order in api.read(ids).values():
+                reserved.update(order.reserved)
+    return reserved
+
+
+def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow], bool]:
+    """Return one row per SKU, and whether a negative row was skipped. Its SKU's other rows are skipped too."""
     rows = stock_input.read_rows(cli, table, *arguments)
+    negative = {(row.warehouse, row.sku): row for row in rows if row.units < 0}
+    for row in negative.values():
+        cli.echo(f"{row.location}: skipped, because {decode_id(row.sku)} has negative stock ({row.units}); count it")
+    rows = [row for row in rows if (row.warehouse, row.sku) not in negative]
     stock_input.require_rows(rows, table.path)
     merged = stock_input.merge_rows(rows)
     if len(merged) < len(rows):
         cli.echo(f"{len(rows) - len(merged)} row(s) repeat a SKU, so their quantities were added to its first row")
-    return merged
+    return merged, bool(negative)
 
 
 def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]", *, dry_run: bool) -> None:

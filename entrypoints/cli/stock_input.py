@@ -15,6 +15,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
+    from orderwright.application.stock.count_file import CountFile
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("stock", "Receive, count, transfer and show stock.")
@@ -45,7 +46,7 @@ def single_row(warehouse: str | None, sku: str | None, quantity: int | None) -> 
     return StockRow("", checked_warehouse(warehouse), parse_id(sku, "SKU"), quantity, {})
 
 
-def read_rows(cli: Cli, table: StockTable, *arguments: object) -> list[StockRow]:
+def read_rows(cli: Cli, table: "StockTable | CountFile", *arguments: object) -> list[StockRow]:
     """Read and check the whole file before any row is recorded. `arguments` are those that the file replaces."""
     if any(argument is not None for argument in arguments):
         raise Usage("--file cannot be combined with SKU or QUANTITY")
@@ -61,7 +62,7 @@ def read_rows(cli: Cli, table: StockTable, *arguments: object) -> list[StockRow]
 
 def require_rows(rows: Sequence[object], file: Path) -> None:
     if not rows:
-        raise CommandRefused("the file has no rows", field=str(file))
+        raise CommandRefused("the file has no rows that can be used", field=str(file))
 
 
 def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:

@@ -18,7 +18,11 @@ EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 TESTED = {
     "README.md": (6, "system/docs/test_readme.py", "system/docs/test_custom_steps.py"),
     "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
-    "docs/how-to/connect-a-shop.md": (1, "integration/application/shops/test_processes.py"),
+    "docs/how-to/connect-a-shop.md": (
+        2,
+        "integration/application/shops/test_processes.py",
+        "integration/application/shops/test_opening_stock.py",
+    ),
     "docs/how-to/custom-steps.md": (3, "system/docs/test_custom_steps.py"),
     "docs/how-to/custom-integrations.md": (3, "system/docs/test_custom_integrations.py"),
     "docs/how-to/dashboard.md": (6, "system/docs/test_development_server.py", "system/docs/test_back_office.py"),

@@ -9,14 +9,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.bundles.csv_file import read_bundles
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock import read_count
 from orderwright.application.settings.startup_settings import load
+from orderwright.application.shipping.shipment_csv import read_shipments
+from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, read_cancellations
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.gateways.payment_ledger import read_ledger_pages
 from orderwright.infrastructure.gateways.stripe.payments_export import is_csv, read_payments
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, parse_message
+from tests.kit import stock_exports
 from tests.kit.corpus import VALID_ORDER
 
 MOVEMENT = {
@@ -35,12 +39,23 @@ def export(path: Path) -> object:
     return is_csv(path) and list(read_payments(path))
 
 
+def counts(*locations: str) -> Read:
+    return lambda path: list(CountFile(path=path, warehouse="MAIN", locations=locations))
+
+
 def message(path: Path) -> object:
     return parse_message(Inbound(queue=INTAKE_QUEUE, body=path.read_bytes())).parts
 
 
 PARSERS: dict[str, tuple[Read, str]] = {
     "count": (read_count, "warehouse,sku,on_hand\nMAIN,CUP,12\nMAIN,POT,3.00\n"),
+    "shopify": (counts(), stock_exports.SHOPIFY),
+    "shopify-locations": (counts("Workshop"), stock_exports.SHOPIFY_LOCATIONS),
+    "shopify-available": (counts("Workshop"), stock_exports.SHOPIFY_AVAILABLE),
+    "woocommerce": (counts(), stock_exports.WOOCOMMERCE),
+    "odoo": (counts("WH/Stock"), stock_exports.ODOO),
+    "shipstation": (read_shipments, stock_exports.SHIPSTATION),
+    "bundles": (read_bundles, "bundle,component,quantity\nSET,CUP,2\nSET,POT,1\n"),
     "cancellations": (read_cancellations, 'Order No;Line;Qty;Note\nA;1;2;"two\nlines"\nB;;;\n'),
     "adjustments": (
         lambda path: list(StockTable(path, "quantity", (REASON,), signed=True)),

@@ -12,6 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.registry import app
+from tests.kit import stock_exports
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 
@@ -46,6 +47,31 @@ def run(database):
         return result.exit_code, result.stdout + result.stderr
 
     return run
+
+
+def test_a_shipstation_export_ships_its_parcels_but_not_its_voided_labels(shop, run, tmp_path):
+    place(shop, "V-1", "V-2", "V-3")
+    (tmp_path / "shipments.csv").write_text(stock_exports.SHIPSTATION)
+    code, output = run("--file", str(tmp_path / "shipments.csv"))
+    assert code == 0, output
+    assert "line 4 was skipped, because its label is voided" in output
+    first, second, voided = (shop.view(order_id).fulfillments[1] for order_id in ("V-1", "V-2", "V-3"))
+    assert (first.as_shipped().carrier, first.as_shipped().tracking) == ("USPS", "9400100000000000000001")
+    assert second.as_shipped().carrier == "Österreichische Post"
+    assert not voided.has_left()
+
+
+@pytest.mark.parametrize("carrier", ["Česká pošta", "Colis Prive\u0301", "ヤマト運輸", "ไปรษณีย์ไทย", "Нова пошта"])
+def test_a_carrier_may_have_letters_of_any_script(carrier):
+    assert ShipParcel("o1", carrier=carrier).carrier == carrier
+
+
+@pytest.mark.parametrize(
+    "names", [{"carrier": "<b>Ö"}, {"carrier": "Ö\u202eP"}, {"carrier": "Ö" * 65}, {"tracking": "Ö1"}]
+)
+def test_a_carrier_has_no_markup_and_a_tracking_number_stays_ascii(names):
+    with pytest.raises(CommandRefused, match="at most 64"):
+        ShipParcel("o1", **names)
 
 
 def test_a_file_ships_the_unambiguous_rows_and_names_the_reason_for_each_other(shop, run, tmp_path):

@@ -7,6 +7,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
+from tests.kit import stock_exports
 
 YEAR = datetime.now(UTC).year + 1
 
@@ -48,6 +49,24 @@ def test_a_count_file_changes_only_its_skus_and_can_be_repeated(stock):
         "count MAIN --key night-1 --yes", text
     )
     assert levels(stock) == {"A": 47, "B": 5000, "C": 50, "D": 7}
+
+
+def test_an_export_is_counted_without_its_negative_rows_and_those_that_are_no_stock(stock):
+    output = stock("count MAIN --key shopify", stock_exports.SHOPIFY, code=4)
+    assert "line 5: skipped, because TRAY at Workshop is not stocked" in output
+    assert "line 6: skipped, because MUG has negative stock (-2)" in output
+    stock("count LEEDS --key odoo --location WH/Stock", stock_exports.ODOO)
+    assert levels(stock).items() >= {"A": 50, "CUP": 12}.items()
+    assert "MUG" not in levels(stock)
+    assert levels(stock, warehouse="LEEDS") == {"CUP": 30}
+
+
+def test_a_negative_row_skips_its_whole_sku_and_a_file_needs_a_usable_row(stock):
+    stock("count MAIN --key k1", "sku,qty\nA,52\nA,-3\nB,49\n", code=4)
+    assert "no rows" in stock("count MAIN --key k2", "sku,qty\nA,-1\n", code=3)
+    assert "no rows" in stock("count MAIN --key k3", "SKU,In stock?,Stock\nA,1,\n", code=3)
+    assert "need --file" in stock("count MAIN A 1 --location Workshop", code=2)
+    assert levels(stock) == {"A": 50, "B": 49, "C": 50}
 
 
 def test_an_export_of_zeros_changes_nothing(stock):

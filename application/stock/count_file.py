@@ -1,0 +1,162 @@
+"""Read the quantities of a count from a CSV file: our own columns, or an export of Shopify, WooCommerce or Odoo.
+
+An export lists a whole catalog, so its rows that are no stock are skipped. WooCommerce's `Stock` and Shopify's columns
+per location exclude the units that the shop has reserved for open orders, although those are still on hand.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+from orderwright.application import stock_and_cancellation_csv as files
+from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
+from orderwright.application.files.text_files import TextLines, UnreadableTextError
+from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+
+_SHOPIFY_DETAILS = re.compile(r"|handle|title|option\d(name|value)|sku|hscode|coo|barcode|binname|variant.*")
+_ODOO_QUANTITIES = {"quantity", "inventoriedquantity", "onhand", "onhandquantity", "quantityonhand"}
+_ODOO_PRODUCT = re.compile(r"\[(.+?)\]")  # the start of "[CUP-BLUE] Blue cup"
+
+
+class _Layout(NamedTuple):
+    """The headers of an export. Each of `quantities` is a location, or else the first that is filled counts."""
+
+    sku: str
+    quantities: Sequence[str]
+    has_location_columns: bool = False
+    excludes_reserved: bool = False
+
+
+@dataclass(slots=True, kw_only=True)
+class CountFile:
+    """A file of counted stock. `warehouse` receives its rows; without it, each row must name its own.
+
+    `locations` selects from an export. `reserved` has a shop's reserved units by SKU, to be added to its export.
+    """
+
+    path: Path
+    warehouse: str = ""
+    locations: Sequence[str] = ()
+    reserved: Mapping[str, int] | None = None
+    warnings: list[str] = field(default_factory=list)
+
+    def __iter__(self) -> Iterator[StockRow]:
+        """Yield the rows, including negative ones. Raise `CommandRefused` first if anything is invalid or ambiguous."""
+        layout = _detect_layout(self.path)
+        excludes_reserved = layout is not None and layout.excludes_reserved
+        if self.reserved is not None and not excludes_reserved:
+            raise CommandRefused("--add-reserved is only for exports that omit the units of open orders; remove it")
+        if self.reserved is None and excludes_reserved:
+            self.warnings.append("warning: the export omits the units of open orders; --add-reserved SHOP adds them")
+        if layout is None:
+            if self.locations:
+                raise CommandRefused("--location selects rows only in an export of Shopify or Odoo")
+            yield from StockTable(self.path, "on_hand", signed=True, warehouse=self.warehouse, warnings=self.warnings)
+            return
+        reserved = dict(self.reserved or {})
+        for row in self._select(list(self._export_rows(layout))):
+            units = reserved.pop(decode_id(row.sku), 0)
+            if units:
+                self.warnings.append(f"{row.location}: added {units} x {decode_id(row.sku)} for the shop's open orders")
+            yield row._replace(units=row.units + units)
+
+    def _export_rows(self, layout: _Layout) -> Iterator[StockRow]:
+        """Yield the stock of all locations, each in place of a warehouse, and list the rows that are no stock."""
+        columns = [Column(layout.sku), Column("location", required=False), Column("type", required=False)]
+        columns += [Column(name, numeric=name == layout.quantities[-1], exact=True) for name in layout.quantities]
+        table = Table(self.path, columns)
+        records = list(table.read(iter))
+        self.warnings += table.warnings
+        products = [record.cells[layout.sku] for record in records if record.cells[layout.quantities[-1]]]
+        has_names = layout.sku == "product" and any(" " in text or "[" in text for text in products)
+        for record in records:
+            sku = record.cells[layout.sku].removeprefix("'")  # exports escape cells that a spreadsheet would change
+            if has_names:  # Odoo writes only the name of a product that has no SKU
+                match = _ODOO_PRODUCT.match(sku)
+                sku = match[1] if match else ""
+            for place, quantity in _quantities(layout, record).items():
+                reason = _why_no_stock(sku, quantity, record.cells["type"])
+                if reason:
+                    subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
+                    self.warnings.append(f"{record.location}: skipped, because {subject} {reason}")
+                    continue
+                units = files.parse_units(quantity.removeprefix("'"), "the quantity", record.location, signed=True)
+                yield StockRow(record.location, place, files.parse_id(sku, "sku", record.location), units, {})
+
+    def _select(self, rows: Sequence[StockRow]) -> list[StockRow]:
+        """Give each row its warehouse. Several locations are added up only if the operator has selected them."""
+        places = sorted({row.warehouse for row in rows})
+        names = ", ".join(repr(place[:64]) for place in places[:20])
+        if not self.warehouse:
+            if self.locations or self.reserved is not None or not all(re.fullmatch(r"[\w.]+", p) for p in places):
+                raise CommandRefused("name the warehouse that has this stock: stock count WAREHOUSE --file FILE")
+            return list(rows)
+        if len(places) > 1 and "" in places:
+            unplaced = next(row for row in rows if not row.warehouse)
+            raise CommandRefused("the location is empty; enter a value", field=unplaced.location)
+        if len(places) > 1 and not self.locations:
+            raise CommandRefused(f"the file has stock at several locations ({names}); select yours with --location")
+        selected = set() if self.locations else set(places)
+        for location in self.locations:
+            parts = {place for place in places if f"{place}/".casefold().startswith(f"{location}/".casefold())}
+            if not parts:
+                raise CommandRefused(f"the file has no stock at {location!r}; its locations are {names}")
+            selected |= parts  # in Odoo, `WH/Stock/Shelf 1` is a part of `WH/Stock`
+        return [row._replace(warehouse=self.warehouse) for row in rows if row.warehouse in selected]
+
+
+def _detect_layout(path: Path) -> _Layout | None:
+    """Return the layout of an export, or None for any other file. A pipe can be read only once, so it is no export."""
+    with suppress(UnreadableTextError):  # reading the rows reports it
+        for names in header_candidates(TextLines(path)) if path.is_file() else ():
+            if layout := _layout_of(names):
+                return layout
+    return None
+
+
+def _layout_of(names: Sequence[str]) -> _Layout | None:
+    """Recognize an export by its header. A file with a warehouse column has our own layout."""
+    headers = {normalize_header(name): name for name in names}
+    if files.NAMED_WAREHOUSE.is_among(headers):
+        return None
+    if "sku" in headers:
+        has_location = "location" in headers or "site" in headers
+        is_woocommerce = "instock" in headers or {"id", "type"} <= headers.keys()
+        if is_woocommerce and "stock" in headers and not has_location:
+            return _Layout("sku", [headers["stock"]], excludes_reserved=True)
+        on_hand = [name for name in names if normalize_header(name) in {"onhand", "onhandcurrent", "onhandnew"}]
+        if on_hand and ("handle" in headers or len(on_hand) > 1):
+            return _Layout("sku", sorted(on_hand, key=lambda name: "new" not in name.lower()))
+        places = [name for name in names if not _SHOPIFY_DETAILS.fullmatch(normalize_header(name))]
+        has_own_columns = has_location or files.COUNT.is_among(headers)
+        if places and {"handle", "option1value"} <= headers.keys() and not has_own_columns:
+            return _Layout("sku", places, has_location_columns=True, excludes_reserved=True)
+    quantities = [name for name in names if normalize_header(name) in _ODOO_QUANTITIES]
+    if len(quantities) == 1 and not files.SKU.is_among(headers):
+        for name in ("internalreference", "productinternalreference", "product"):
+            if name in headers:
+                return _Layout(name, quantities)
+    return None
+
+
+def _quantities(layout: _Layout, record: Row) -> dict[str, str]:
+    """Return a row's quantities by location."""
+    if layout.has_location_columns:
+        return {name: record.cells[name] for name in layout.quantities}
+    filled = [record.cells[name] for name in layout.quantities if record.cells[name]]
+    return {record.cells["location"]: filled[0] if filled else ""}
+
+
+def _why_no_stock(sku: str, quantity: str, product_type: str) -> str:
+    if product_type.lower().startswith(("variable", "grouped")):
+        return "is a parent product"
+    if not sku or files.TOTAL.fullmatch(sku):
+        return "has no SKU"
+    if quantity.lower() == "not stocked":
+        return "is not stocked"
+    return "has no quantity of its own" if quantity.lower() in {"", "parent"} else ""

@@ -1,0 +1,111 @@
+"""A count reads the exports of shops and of Odoo, and never guesses a quantity or a location."""
+
+import pytest
+
+from orderwright.application.reconcile.stock import read_count
+from orderwright.application.stock.count_file import CountFile
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
+from tests.kit.stock_exports import ODOO, SHOPIFY, SHOPIFY_AVAILABLE, SHOPIFY_LOCATIONS, WOOCOMMERCE
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(text, warehouse="MAIN", **options):
+        (tmp_path / "f.csv").write_text(text)
+        file = CountFile(path=tmp_path / "f.csv", warehouse=warehouse, **options)
+        rows = [f"{row.warehouse} {decode_id(row.sku)} {row.units}" for row in file]
+        return rows, [warning.removeprefix(f"{file.path} ") for warning in file.warnings]
+
+    return read
+
+
+def test_shopify_gives_the_units_on_hand_and_a_new_quantity_wins(read):
+    assert read(SHOPIFY) == (
+        ["MAIN CUP 12", "MAIN 007 0", "MAIN MUG -2"],
+        [
+            "line 4: skipped, because the row at Workshop has no SKU",
+            "line 5: skipped, because TRAY at Workshop is not stocked",
+        ],
+    )
+
+
+def test_woocommerce_gives_the_products_that_have_their_own_stock(read):
+    assert read(f"\ufeff{WOOCOMMERCE}") == (
+        ["MAIN CUP 12", "MAIN SHIRT-M 4", "MAIN MUG -2"],
+        [
+            "warning: the export omits the units of open orders; --add-reserved SHOP adds them",
+            "line 3: skipped, because SHIRT is a parent product",
+            "line 5: skipped, because SHIRT-L has no quantity of its own",
+            "line 6: skipped, because EBOOK has no quantity of its own",
+        ],
+    )
+
+
+def test_reserved_units_are_added_also_to_a_negative_quantity(read):
+    rows, _ = read(WOOCOMMERCE, reserved={"CUP": 2, "MUG": 3, "SHIRT-L": 1})
+    assert rows == ["MAIN CUP 14", "MAIN SHIRT-M 4", "MAIN MUG 1"]
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "rows"),
+    [
+        (SHOPIFY_LOCATIONS, {"locations": ["workshop"]}, ["MAIN CUP 12"]),
+        (SHOPIFY_LOCATIONS, {"locations": ["Workshop", "Stall"]}, ["MAIN CUP 12", "MAIN CUP 3"]),
+        (SHOPIFY_LOCATIONS, {"warehouse": ""}, ["Workshop CUP 12", "Stall CUP 3"]),
+        (SHOPIFY_AVAILABLE, {"locations": ["Stall"]}, ["MAIN CUP 3"]),
+        (SHOPIFY_AVAILABLE, {"locations": ["Workshop"], "reserved": {"CUP": 2}}, ["MAIN CUP 12", "MAIN POT 5"]),
+        (SHOPIFY_AVAILABLE, {"warehouse": ""}, ["Workshop CUP 10", "Stall CUP 3", "Workshop POT 5"]),
+        (ODOO, {"locations": ["WH/Stock"]}, ["MAIN CUP 25", "MAIN CUP 5"]),
+        ("product,location,inventoried_quantity\nCUP,WH/Stock,25\nPOT,WH/Stock,0\n", {}, ["MAIN CUP 25", "MAIN POT 0"]),
+        ("Product,Location,Quantity\nBlue cup,WH/Stock,2\nTeapot,WH/Stock,3\n", {}, []),
+        ("Name,Internal Reference,Quantity On Hand\nBlue cup,CUP,2.0\nTeapot,,3.0\n", {}, ["MAIN CUP 2"]),
+    ],
+    ids=lambda value: value[:20] if isinstance(value, str) else None,
+)
+def test_an_export_gives_the_stock_of_the_chosen_locations(read, text, options, rows):
+    assert read(text, **options)[0] == rows
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "error"),
+    [
+        (SHOPIFY_LOCATIONS, {}, r"several locations \('Stall', 'Workshop'\)"),
+        (SHOPIFY_AVAILABLE, {}, "several locations"),
+        (ODOO, {}, "several locations"),
+        (SHOPIFY_LOCATIONS, {"locations": ["Work"]}, "no stock at 'Work'"),
+        (SHOPIFY_LOCATIONS.replace("Stall", ""), {"locations": ["Workshop"]}, "line 3: the location is empty"),
+        (SHOPIFY_LOCATIONS, {"warehouse": "", "locations": ["Stall"]}, "name the warehouse"),
+        (WOOCOMMERCE, {"warehouse": ""}, "name the warehouse"),
+        (SHOPIFY, {"reserved": {}}, "only for exports that omit"),
+        ("sku,quantity\nCUP,1\n", {"reserved": {}}, "only for exports that omit"),
+        ("sku,location,quantity\nCUP,A,1\n", {"locations": ["A"]}, "only in an export"),
+        (WOOCOMMERCE.replace(",12,2", ",1.5,2"), {}, "line 2: the quantity must be a whole number"),
+        ('SKU,"In stock?"\nCUP,1\nPOT,0\n', {}, "'In stock\\?' is a flag"),
+        ("ID,SKU,Name,in_stock\n11,CUP,Blue cup,1\n", {}, "'in_stock' is a flag"),
+    ],
+    ids=lambda value: value[:20] if isinstance(value, str) else None,
+)
+def test_an_ambiguous_file_is_refused(read, text, options, error):
+    with pytest.raises(CommandRefused, match=error):
+        read(text, **options)
+
+
+@pytest.mark.parametrize(
+    ("text", "rows"),
+    [
+        ("sku,location,on hand,committed\nCUP,Shelf 1,2,0\nCUP,Shelf 2,3,1\n", ["MAIN CUP 2", "MAIN CUP 3"]),
+        ("sku,in stock\nCUP,1\nPOT,0\n", ["MAIN CUP 1", "MAIN POT 0"]),
+        ("sku,In stock?\nCUP,12\nPOT,1\n", ["MAIN CUP 12", "MAIN POT 1"]),
+        ("Handle,Option1 Value,SKU,Price,Qty\ncup,Blue,CUP,9,4\n", ["MAIN CUP 4"]),
+        ("Product,Item code,Quantity\nBlue cup,CUP,4\n", ["MAIN CUP 4"]),
+    ],
+)
+def test_a_file_that_only_resembles_an_export_is_read_as_before(read, text, rows):
+    assert read(text) == (rows, [])
+
+
+def test_reconciliation_reads_no_flag_as_a_count(tmp_path):
+    (tmp_path / "f.csv").write_text("warehouse,sku,In stock?\nMAIN,CUP,1\n")
+    with pytest.raises(CommandRefused, match="is a flag"):
+        read_count(tmp_path / "f.csv")
