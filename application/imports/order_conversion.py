@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 from enum import StrEnum
 from hashlib import sha256
-from typing import Any
+from typing import Any, Literal
 from unicodedata import normalize
 
 from orderwright.application.amounts import SCIENTIFIC_NOTATION
@@ -119,7 +119,8 @@ class Details:
     """Everything about an exported order except its IDs, date, status and amounts.
 
     `all_methods` names every shipping method, if the format can have several. `region_code` is the shop's own code of
-    the region in `ship_to`, if that has the name or nothing instead.
+    the region in `ship_to`, if that has the name or nothing instead. `delivery` is set if the shop says so, whatever
+    the method's name suggests.
     """
 
     ship_to: Mapping[str, str]
@@ -131,6 +132,7 @@ class Details:
     note: str
     all_methods: Collection[str] = ()
     region_code: str = ""
+    delivery: Literal["", "local", "to a pickup point"] = ""
     gift_message: str = ""
     channel: str = ""
     language: str = ""
@@ -326,6 +328,11 @@ def _service(details: Details, shipping_fee: int, options: ImportOptions, warnin
     if details.pickup and not mapped_service(method, options):
         service = "pick-up"
         is_doubtful = False
+    elif details.delivery and not mapped_service(method, options):
+        service = "express" if _EXPRESS.search(method[:200].lower()) else "standard"
+        is_doubtful = False
+        if details.delivery == "local":
+            warnings.append(f"the shipping method {method[:60]!r} is a local delivery, and was read as {service}")
     else:
         service, is_doubtful = read_service(
             method, options, has_address=bool(details.ship_to), is_free=not shipping_fee

@@ -26,6 +26,7 @@ class ShopSettings(BaseModel):
     id_prefix: Annotated[str, Field(max_length=32)] = ""
     emails: Literal["shop", "orderwright"] = "shop"
     include_unpaid: bool = False
+    include_test_orders: bool = False
     publish_stock: bool = False
     safety_stock: Annotated[int, Field(ge=0, le=1_000_000)] = 0
     poll_s: Interval = 30.0
@@ -34,6 +35,7 @@ class ShopSettings(BaseModel):
     ship_statuses: Annotated[tuple[str, ...], Field(min_length=1)] = ("processing",)
     keys_in_url: bool = False
     location: str = ""
+    counter_warehouse: str = ""
 
     @model_validator(mode="after")
     def _validate_statuses(self) -> Self:

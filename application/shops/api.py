@@ -1,6 +1,6 @@
 """The interface to the API of an online shop, in terms that all platforms share."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal, NamedTuple, Protocol
@@ -32,6 +32,20 @@ class Shipment:
     parcel: int = 0
 
 
+class CounterMovement(NamedTuple):
+    """Units that the shop sold at its counter, as a negative `quantity`, or put back into its stock.
+
+    `id` is unique in the shop and never changes. `needs_count` marks a restock that only a stock count can confirm,
+    such as the return of a parcel. It does not apply if the order was imported.
+    """
+
+    id: str
+    sku: str
+    quantity: int
+    at: datetime
+    needs_count: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OrderSnapshot:
     """An order as the shop has it now. Amounts are in minor units of `currency`, in which the customer paid.
@@ -43,6 +57,8 @@ class OrderSnapshot:
     - `payment_warnings`: why the shop may lose the payment, such as "the shop rates the risk of fraud as high". Each
       sentence holds the unshipped goods once, until an operator decides. It contains no personal data.
     - `changes_silently`: the order can change without a new modification time, so every poll reads it until it ships.
+    - `lines_elsewhere`: the IDs of the physical lines that others ship or hand over. `lines` and `shipments` omit them,
+      and `exported` has them as digital lines.
     - `collected`: the shop has received or authorized the payment, unlike with cash on delivery or after a void.
     - `received`: the total of all payments before refunds, or None if the platform does not record it.
     - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
@@ -65,7 +81,9 @@ class OrderSnapshot:
     changes_silently: bool = False
     exported: ExportedOrder
     lines: Sequence[ShopLine]
+    lines_elsewhere: Collection[str] = ()
     shipments: Sequence[Shipment] = ()
+    counter_movements: Sequence[CounterMovement] = ()
     currency: str
     collected: bool = True
     received: int | None = None
@@ -118,7 +136,7 @@ class ShopApi(Protocol):
         """Whether `Product.quantity` includes the units of unshipped orders, which the shop then subtracts itself."""
 
     def changes(self, since: datetime) -> Iterator[ChangePage]:
-        """Yield at least one page, and every order that was modified at `since` or later, oldest first.
+        """Yield at least one page, and every order that was modified at `since` or later.
 
         An order can appear twice. One that changes during the listing must not hide another.
         """
@@ -127,7 +145,10 @@ class ShopApi(Protocol):
         """Yield at least one page, and the orders of any age for which the shop reserves units."""
 
     def read(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
-        """Return up to 100 orders by ID. Omit an order only if the shop says that it does not exist."""
+        """Return up to 100 orders by ID. Omit an order only if the shop says that it does not exist.
+
+        If a webhook has named only a part of an order, the order of that part has another `id` than its key.
+        """
 
     def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
         """Record a parcel in an order that was just read, so that `read` returns it as a shipment. Never repeat it."""

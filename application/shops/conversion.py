@@ -25,7 +25,7 @@ def conversion_warnings(order: OrderSnapshot, options: ImportOptions) -> list[st
 def service_doubt(order: OrderSnapshot, options: ImportOptions) -> str:
     """Return why the shipping service of this valid order would be a guess and how to settle it, or an empty string."""
     details = order.exported.details()
-    if details.pickup:
+    if details.pickup or details.delivery:
         return ""
     services = set()
     for method in sorted({details.shipping_method, *details.all_methods}):

@@ -18,6 +18,7 @@ from orderwright.application.ports.leases import LeaseLost
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow, ShopStore
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.calls import ShopCalls
+from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
 from orderwright.domain.errors import (
@@ -54,10 +55,12 @@ class OrderQueue:
     name: str
     calls: ShopCalls
     orders: ShopOrders
+    counter: CounterSales
     store: ShopStore
     now: Callable[[], datetime]
     tracking_url: Callable[[str, str], str]
     notifies: bool
+    dry_run: bool
 
     def process(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor, lease: Lease) -> Iterator[Entry]:
         """Read the rows together, except that an order which has failed is read alone and cannot fail others again."""
@@ -82,7 +85,7 @@ class OrderQueue:
         try:
             orders = self._fetch([row.shop_order_id for row in rows]) if rows else {}
             for outcome in self.orders.apply(rows, orders, cursor):
-                outcomes.append(outcome)
+                outcomes.append(self.counter.book(outcome, orders.get(outcome.row.shop_order_id)))
         except _OUTAGES:
             raise
         except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
@@ -92,11 +95,18 @@ class OrderQueue:
         return outcomes
 
     def _fetch(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
-        return self.calls.call(partial(self.calls.api.read, ids))
+        """Read the orders. If an ID names only a part of an order, queue that order under its own ID instead."""
+        orders = {}
+        for key, order in self.calls.call(partial(self.calls.api.read, ids)).items():
+            if order.id == key:
+                orders[key] = order
+            elif not self.dry_run:
+                self.store.wake(self.name, order.id)
+        return orders
 
     def _reread(self, row: ShopOrderRow, written: int = 0, incident: str = "") -> Outcome:
         order = self._fetch([row.shop_order_id]).get(row.shop_order_id)
-        return self.orders.update(row, order, written=written, incident=incident)
+        return self.counter.book(self.orders.update(row, order, written=written, incident=incident), order)
 
     def _write(self, outcome: Outcome, before: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
         """Report the order's parcels one by one, and then complete it."""

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import MappingProxyType
 from typing import NamedTuple
 
@@ -126,6 +126,7 @@ class SyncShopOrder(OrderCommand):
 
         draft.update_read(shop=self.shop, shop_sends_emails=self.shop_sends_emails, created_at=order.created_at)
         lines.check_cancellations(draft)
+        order = _check_moved_lines(draft, order)
         self._follow(draft, order, original, is_first_read=is_first_read)
         self._confirm_write(draft)
         report = shipments.next_report(draft, order)
@@ -200,6 +201,23 @@ def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Pe
     if original is None or set(order.lines) != set(draft.last_read.lines):
         return False
     return details.address_hash(draft, order, original) == draft.last_read.address
+
+
+def _check_moved_lines(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
+    """Block the order if others ship a line that is still to ship here. Report a line that has moved here."""
+    expected = {line.id: line.sku for line in order.lines if line.quantity and order.status == "open"}
+    for line in draft.view.placed.lines:
+        if line.digital and line.line_id in expected:
+            draft.conflict(
+                f"the shop now expects {expected[line.line_id]} to ship from here, but it was imported as a line "
+                "that does not; undo that change in the shop, or ship it by hand",
+                once=True,
+            )
+    moved = [line.id for line in draft.last_read.lines if line.id in order.lines_elsewhere]
+    has_moved_away = any(draft.to_ship()[line_id] for line_id in moved)
+    if has_moved_away and order.status in shipments.ACTIVE:
+        return replace(order, status="blocked", reason="split between this location and another one")
+    return order
 
 
 def _missing_from_shop(draft: Draft) -> SyncResult:

@@ -21,6 +21,7 @@ from orderwright.application.shops.api import ShopApi
 from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.check import check_shop
 from orderwright.application.shops.connector import ShopConnector
+from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.order_queue import OrderQueue
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.stock import SaleableStock
@@ -46,23 +47,29 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
     breakers.set_limits(replace(limits, window_s=20 * limits.window_s, open_cap_s=4 * limits.open_cap_s, permits=1))
     calls = ShopCalls(name, api, breakers)
     stores = tuple(warehouse.id for warehouse in runtime.settings.warehouses)
+    handler = runtime.handler(dry_run=dry_run)
     orders = ShopOrders(
         name,
         shop,
         ImportOptions(id_prefix=shop.id_prefix, include_unpaid=True, zone=runtime.settings.zone, stores=stores),
-        runtime.handler(dry_run=dry_run),
+        handler,
         None if dry_run else lambda follow_up: processes.intake(runtime, f"shop:{name}", follow_up=follow_up),
         stock_includes_orders=api.stock_includes_orders,
         other_shops=runtime.settings.shops.keys() - {name},
+    )
+    counter = CounterSales(
+        name=name, warehouse=shop.counter_warehouse, handler=handler, store=store.shops, dry_run=dry_run
     )
     queue = OrderQueue(
         name=name,
         calls=calls,
         orders=orders,
+        counter=counter,
         store=store.shops,
         now=store.now,
         tracking_url=runtime.queries.tracking_url(),
         notifies=shop.emails == "shop",
+        dry_run=dry_run,
     )
     stock = StockPublisher(name=name, settings=shop, calls=calls, saleable=_saleable(runtime), store=store.shops)
     return ShopConnector(

@@ -2,6 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import cached_property
 from typing import cast
@@ -15,6 +16,7 @@ from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.shopify import stock
 from orderwright.infrastructure.shops.shopify.client import API_VERSION, PAGE_INFO, Client, Model, Page
 from orderwright.infrastructure.shops.shopify.order_queries import read_orders
+from orderwright.infrastructure.shops.shopify.platform import FULFILLMENT_ORDER_ID
 from orderwright.infrastructure.shops.shopify.snapshot import Assignment, Time, snapshot
 
 _LIST = f"""query($search: String, $after: String) {{
@@ -22,6 +24,12 @@ _LIST = f"""query($search: String, $after: String) {{
         nodes {{ id updatedAt displayFulfillmentStatus }} {PAGE_INFO}
     }}
 }}"""
+_LIST_PARTS = f"""query($search: String, $after: String) {{
+    fulfillmentOrders(first: 250, query: $search, after: $after, sortKey: UPDATED_AT, includeClosed: true) {{
+        nodes {{ id: orderId updatedAt }} {PAGE_INFO}
+    }}
+}}"""
+_ORDER_OF_PART = "query($id: ID!) { node(id: $id) { ... on FulfillmentOrder { orderId } } }"
 _LOCATIONS = f"""query($search: String, $after: String) {{
     locations(first: 100, query: $search, after: $after) {{ nodes {{ id name }} {PAGE_INFO} }}
 }}"""
@@ -31,6 +39,9 @@ _FULFILL = """mutation($fulfillment: FulfillmentInput!) {
 _SCOPES = "{ currentAppInstallation { accessScopes { handle } } }"
 _ADDRESSES = f"""{{
     orders(first: 5, reverse: true) {{ nodes {{ email phone shippingAddress {{ name address1 zip }} }} {PAGE_INFO} }}
+}}"""
+_METHODS = f"""{{
+    orders(first: 100, reverse: true) {{ nodes {{ shippingLine {{ title }} shippingAddress {{ zip }} }} {PAGE_INFO} }}
 }}"""
 
 _REQUIRED_SCOPES = (
@@ -42,14 +53,14 @@ _REQUIRED_SCOPES = (
 )
 _OPTIONAL_SCOPES = {
     "read_all_orders": "Shopify hides an order 60 days after it was placed, even if it has not shipped",
-    "read_third_party_fulfillment_orders": "orders that a fulfillment service ships stay blocked until they have shipped",
+    "read_third_party_fulfillment_orders": "an order that includes goods of a fulfillment service waits five minutes",
 }
 
 
 class _Listed(Model, frozen=True):
     id: str
     updated_at: Time
-    display_fulfillment_status: str
+    display_fulfillment_status: str = ""
 
 
 class _Location(Model, frozen=True):
@@ -80,37 +91,113 @@ class ShopifyApi:
     stock_includes_orders = True
 
     def __init__(self, context: ShopContext) -> None:
-        self._name, self._settings = context.name, context.settings
+        self._name = context.name
+        self._settings = context.settings
         self._client = Client(context)
 
     def changes(self, since: datetime) -> Iterator[ChangePage]:
-        for page in self._list(since, ""):
-            yield ChangePage({numeric_id(order.id): order.updated_at for order in page}, self._client.now)
+        """List each order with the latest change to it or to its fulfillment orders, which alone may show a hold."""
+        parts = dict[str, datetime]()
+        times = list[datetime]()
+        for page in self._list(_LIST_PARTS, since):
+            times.append(self._client.now)
+            for part in page:
+                key = numeric_id(part.id)
+                parts[key] = max(part.updated_at, parts.get(key, part.updated_at))
+        for page in self._list(_LIST, since):
+            orders = {numeric_id(order.id): order.updated_at for order in page}
+            latest = {key: max(at, parts.pop(key, at)) for key, at in orders.items()}
+            yield ChangePage(latest, self._client.now)
+        yield ChangePage(parts, times[0])
 
     def open_orders(self) -> Iterator[ChangePage]:
-        for page in self._list(datetime(2000, 1, 1, tzinfo=UTC), " AND status:open"):
+        for page in self._list(_LIST, datetime(2000, 1, 1, tzinfo=UTC), " AND status:open"):
             unshipped = [order for order in page if order.display_fulfillment_status != "FULFILLED"]
             yield ChangePage({numeric_id(order.id): order.updated_at for order in unshipped}, self._client.now)
 
     def read(self, ids: Sequence[str]) -> Mapping[str, OrderSnapshot]:
+        location = self._location.id
+        order_ids = {key: self._order_id(key) for key in ids}
         # Shopify would refuse the whole query for one malformed ID, such as an order number from a CSV file.
-        valid = [each for each in dict.fromkeys(ids) if each.isascii() and each.isdigit()]
-        location, include_unpaid = self._location.id, self._settings.include_unpaid
-        orders = (snapshot(each, location, include_unpaid=include_unpaid) for each in read_orders(self._client, valid))
-        return {order.id: order for order in orders}
+        valid = [each for each in dict.fromkeys(order_ids.values()) if each.isascii() and each.isdigit()]
+        orders = {}
+        for document in read_orders(self._client, valid):
+            order = snapshot(document, location, self._settings, now=self._client.now)
+            orders[order.id] = order
+        return {key: orders[order_id] for key, order_id in order_ids.items() if order_id in orders}
 
     def report(self, order: OrderSnapshot, parcel: ParcelReport, *, notify: bool) -> None:
-        left, lines = Counter(parcel.units), defaultdict[str, list[object]](list)
-        for assignment in cast("list[Assignment]", order.raw):
-            if (units := min(left[assignment.line], assignment.units)) > 0:
-                lines[assignment.fulfillment_order].append({"id": assignment.fulfillment_order_line, "quantity": units})
+        """Fulfill the parcel's units. With the last parcel, also fulfill virtual lines, so that the order completes."""
+        assignments = cast("list[Assignment]", order.raw)
+        left = Counter(parcel.units)
+        in_parcel = []
+        for assignment in assignments:
+            units = min(left[assignment.line], assignment.units)
+            if units > 0:
+                in_parcel.append(assignment._replace(units=units))
                 left[assignment.line] -= units
-        if any(left.values()) or not lines:  # without lines, Shopify would fulfill the whole order
+        if any(left.values()) or not in_parcel:  # without lines, Shopify would fulfill the whole order
             raise Poison(
                 f"parcel {parcel.number} contains units that are not open for fulfillment at this location in Shopify; "
                 "they may be on hold, moved, removed or already fulfilled"
             )
+        physical = {line.id: line.quantity for line in order.lines}
+        shipped = sum(sum(shipment.units.values()) for shipment in order.shipments)
+        is_last = shipped + sum(parcel.units.values()) >= sum(physical.values())
+        virtual = [assignment for assignment in assignments if assignment.line not in physical]
+        if is_last and virtual:  # first, because nothing repeats this call once the shop has the parcel
+            with suppress(Poison):
+                self._fulfill(virtual, {}, notify=False)
         tracking = {"number": parcel.tracking, "company": parcel.carrier, "url": parcel.tracking_url}
+        self._fulfill(in_parcel, tracking, notify=notify)
+
+    def complete(self, order: OrderSnapshot) -> None:
+        """Do nothing, because Shopify completes an order with its last fulfillment."""
+
+    def products(self) -> Iterator[Product]:
+        return stock.products(self._client, self._location.id)
+
+    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
+        return stock.set_stock(self._client, self._location.id, quantities)
+
+    def shipping_methods(self) -> set[str]:
+        """Return the titles in recent orders, because listing the shop's rates would need another scope."""
+        orders = self._client.call(_METHODS, Page[dict[str, dict[str, str | None] | None]]).nodes
+        lines = [order.get("shippingLine") for order in orders if order.get("shippingAddress")]
+        return {line.get("title") or "" for line in lines if line} - {""}
+
+    def check(self) -> Iterator[Finding]:
+        try:
+            scopes = {scope.handle for scope in self._client.call(_SCOPES, _Installation).access_scopes}
+        except OrderwrightError as error:
+            yield Finding(check="credentials", state="fail", why=str(error), fix="check the shop's url and credentials")
+            return
+        yield Finding(check="credentials", state="ok", why="Shopify accepts them")
+        yield from self._check_scopes(scopes | {scope.replace("write_", "read_") for scope in scopes})
+        version = self._client.served_version
+        if version != API_VERSION:
+            why = f"Shopify serves version {version[:20]!r} instead of {API_VERSION}"
+            yield Finding(check="API version", state="warn", why=why, fix="upgrade Orderwright")
+        try:
+            yield Finding(check="location", state="ok", why=f"Orderwright ships for {self._location.name!r}")
+        except OrderwrightError as error:
+            yield Finding(check="location", state="fail", why=str(error), fix="check the shop's setting `location`")
+        yield self._check_addresses()
+        if self._settings.include_test_orders:
+            why = "they ship like paid orders, although nobody has paid"
+            yield Finding(check="test orders", state="warn", why=why, fix="remove include_test_orders after the trial")
+
+    def _order_id(self, key: str) -> str:
+        """Look up the order if a webhook named only one of its fulfillment orders."""
+        if not FULFILLMENT_ORDER_ID.fullmatch(key):
+            return key
+        part = self._client.call(_ORDER_OF_PART, dict[str, str] | None, {"id": key})  # type: ignore[arg-type, var-annotated]
+        return numeric_id(part.get("orderId", "")) if part else ""
+
+    def _fulfill(self, assignments: Sequence[Assignment], tracking: Mapping[str, str], *, notify: bool) -> None:
+        lines = defaultdict[str, list[object]](list)
+        for each in assignments:
+            lines[each.fulfillment_order].append({"id": each.fulfillment_order_line, "quantity": each.units})
         fulfillment = {
             "lineItemsByFulfillmentOrder": [
                 {"fulfillmentOrderId": part, "fulfillmentOrderLineItems": items} for part, items in lines.items()
@@ -123,32 +210,6 @@ class ShopifyApi:
             raise Poison(f"Shopify refused the fulfillment: {quote(repr(result.user_errors[0].message[:200]))}")
         if result.user_errors or not result.fulfillment:
             raise OutcomeUnknown("Shopify's response does not say whether it created the fulfillment")
-
-    def complete(self, order: OrderSnapshot) -> None:
-        """Do nothing, because Shopify completes an order with its last fulfillment."""
-
-    def products(self) -> Iterator[Product]:
-        return stock.products(self._client, self._location.id)
-
-    def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
-        return stock.set_stock(self._client, self._location.id, quantities)
-
-    def check(self) -> Iterator[Finding]:
-        try:
-            scopes = {scope.handle for scope in self._client.call(_SCOPES, _Installation).access_scopes}
-        except OrderwrightError as error:
-            yield Finding(check="credentials", state="fail", why=str(error), fix="check the shop's url and credentials")
-            return
-        yield Finding(check="credentials", state="ok", why="Shopify accepts them")
-        yield from self._check_scopes(scopes | {scope.replace("write_", "read_") for scope in scopes})
-        if (version := self._client.served_version) != API_VERSION:
-            why = f"Shopify serves version {version[:20]!r} instead of {API_VERSION}"
-            yield Finding(check="API version", state="warn", why=why, fix="upgrade Orderwright")
-        try:
-            yield Finding(check="location", state="ok", why=f"Orderwright ships for {self._location.name!r}")
-        except OrderwrightError as error:
-            yield Finding(check="location", state="fail", why=str(error), fix="check the shop's setting `location`")
-        yield self._check_addresses()
 
     def _check_scopes(self, scopes: set[str]) -> Iterator[Finding]:
         required = [*_REQUIRED_SCOPES, *["write_inventory"] * self._settings.publish_stock]
@@ -173,13 +234,13 @@ class ShopifyApi:
         fix = "place a test order and check again"
         return Finding(check=check, state="warn", why="no recent order has a shipping address to read", fix=fix)
 
-    def _list(self, since: datetime, condition: str) -> Iterator[list[_Listed]]:
+    def _list(self, query: str, since: datetime, condition: str = "") -> Iterator[list[_Listed]]:
         def search(start: datetime) -> str:
             return f"updated_at:>='{start.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}'{condition}"
 
         # An order can be newer than its position in the search index, so resume at the oldest time of the page.
         return self._client.pages(
-            _LIST, Page[_Listed], search(since), lambda page: search(min(order.updated_at for order in page))
+            query, Page[_Listed], search(since), lambda page: search(min(order.updated_at for order in page))
         )
 
     @cached_property

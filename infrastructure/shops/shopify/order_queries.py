@@ -42,7 +42,7 @@ _LINES = _Connection(
     "lineItems",
     4,
     40,
-    f"""id sku name quantity currentQuantity unfulfilledQuantity requiresShipping variant {{ sku }}
+    f"""id sku name quantity currentQuantity unfulfilledQuantity requiresShipping isGiftCard variant {{ sku }}
     weight {{ unit value }} customAttributes {{ key value }} originalUnitPriceSet {_MONEY}
     discountAllocations {{ allocatedAmountSet {_MONEY} }} taxLines {{ priceSet {_MONEY} }}""",
 )
@@ -60,6 +60,13 @@ _FULFILLMENT_ORDERS = _Connection(
     f"id status assignedLocation {{ location {{ id }} }} deliveryMethod {{ methodType }} {_ASSIGNED_LINES}",
 )
 _SHIPPED_LINES = _Connection("Fulfillment", "fulfillmentLineItems", 4, 200, "quantity lineItem { id }")
+_REFUNDED_LINES = _Connection(
+    "Refund",
+    "refundLineItems",
+    1,
+    50,
+    f"quantity restockType location {{ id }} lineItem {{ id }} subtotalSet {_MONEY} totalTaxSet {_MONEY}",
+)
 _ORDERS = f"""query($ids: [ID!]!) {{ nodes(ids: $ids) {{ ... on Order {{
     id name createdAt updatedAt cancelledAt closedAt test displayFinancialStatus displayFulfillmentStatus
     email phone note tags customerLocale taxesIncluded dutiesIncluded currentSubtotalLineItemsQuantity
@@ -69,10 +76,11 @@ _ORDERS = f"""query($ids: [ID!]!) {{ nodes(ids: $ids) {{ ... on Order {{
     totalOutstandingSet {_MONEY} totalCapturableSet {_MONEY} totalReceivedSet {_MONEY}
     transactions {{ kind status amountSet {_MONEY} }}
     refunds {{
-        totalRefundedSet {_MONEY}
-        refundLineItems(first: 1) {{ nodes {{ id }} }} refundShippingLines(first: 1) {{ nodes {{ id }} }}
+        id createdAt totalRefundedSet {_MONEY} {_REFUNDED_LINES}
+        refundShippingLines(first: 1) {{ nodes {{ subtotalAmountSet {_MONEY} taxAmountSet {_MONEY} }} }}
     }}
-    fulfillments {{ id status trackingInfo {{ company number }} {_SHIPPED_LINES} }}
+    risk {{ recommendation assessments {{ riskLevel }} }} disputes {{ status }}
+    fulfillments {{ id status createdAt updatedAt location {{ id }} trackingInfo {{ company number }} {_SHIPPED_LINES} }}
     {_LINES} {_SHIPPING} {_FULFILLMENT_ORDERS}
 }} }} }}"""
 _VERSION = "query($id: ID!) { order(id: $id) { updatedAt fulfillments { id status } } }"
@@ -130,6 +138,8 @@ def _add_pages(client: Client, order: Json) -> bool:
     added += [_extend(client, each, _ASSIGNED_LINES) for each in order["fulfillmentOrders"]["nodes"]]
     order["fulfillments"] = _fulfillments(order)  # a validated copy
     added += [_extend(client, each, _SHIPPED_LINES) for each in order["fulfillments"]]
+    order["refunds"] = parse(order.get("refunds"), list[Json])
+    added += [_extend(client, each, _REFUNDED_LINES) for each in order["refunds"]]
     return any(added)
 
 

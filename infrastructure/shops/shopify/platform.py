@@ -10,6 +10,7 @@ from orderwright.application.shops.api import ShopApi
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.shops.platform import Platform, ShopContext
 
+FULFILLMENT_ORDER_ID = re.compile(r"gid://shopify/FulfillmentOrder/[1-9][0-9]{0,19}")
 _ORDER_ID = re.compile(r"(?:gid://shopify/Order/)?([1-9][0-9]{0,19})")
 
 
@@ -25,13 +26,20 @@ def _webhook_secrets(settings: ShopSettings) -> list[str]:
 
 
 def _order_in_webhook(body: bytes) -> str:
-    """Find the order by the shape of the body, because the header with the topic is not signed."""
+    """Find the order by the shape of the body, because the header with the topic is not signed.
+
+    The webhooks of a fulfillment order name only that, so its global ID stands for the order.
+    """
     try:
         payload = orjson.loads(body)
     except orjson.JSONDecodeError:
         payload = None
     if not isinstance(payload, dict):
         raise UndecodableMessage("the body of the webhook is not a JSON object")
+    for name in ("fulfillment_order", "original_fulfillment_order"):
+        part = payload.get(name)
+        if isinstance(part, dict) and FULFILLMENT_ORDER_ID.fullmatch(str(part.get("id"))):
+            return str(part["id"])
     parts = [payload, payload.get("order_edit"), payload.get("fulfillment_order")]
     candidates = [part.get("order_id") for part in parts if isinstance(part, dict)]
     candidates.append(payload.get("admin_graphql_api_id", payload.get("id")))  # orders/delete has only `id`

@@ -1,16 +1,19 @@
 """Derive the status, goods and money of a Shopify order from its GraphQL representation."""
 
 from collections import Counter
-from datetime import datetime
+from collections.abc import Iterator
+from datetime import datetime, timedelta
 from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 
 from msgspec import Meta
 
 from orderwright.application.amounts import parse_spreadsheet_amount
 from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.order_conversion import Details
 from orderwright.application.imports.shopify_graphql import GraphqlOrder, numeric_id
 from orderwright.application.imports.value_parsers import parse_currency
-from orderwright.application.shops.api import OrderSnapshot, Shipment
+from orderwright.application.settings.shop_settings import ShopSettings
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.shopify.client import Model, parse
@@ -20,8 +23,12 @@ Time = Annotated[datetime, Meta(tz=True)]
 
 _SHIPPABLE = {"OPEN", "IN_PROGRESS"}
 _COMMITTED = {*_SHIPPABLE, "ON_HOLD"}  # a scheduled fulfillment order may not commit its units until it opens
+_FINISHED = {"CLOSED", "CANCELLED"}
 _WAITING = {"ON_HOLD": "on hold in the shop", "SCHEDULED": "scheduled for later in the shop"}
 _COLLECTED = {"PAID", "AUTHORIZED", "PARTIALLY_PAID", "PARTIALLY_REFUNDED", "REFUNDED"}
+_PENDING = {"PENDING", "AWAITING_RESPONSE", "UNKNOWN"}
+_ROUTING_TIME = timedelta(minutes=5)  # after it, a line without a fulfillment order has one that the app cannot see
+_ASSESSMENT_TIME = timedelta(hours=1)
 _ROUNDING = 5  # minor units that currency conversion can leave outstanding in a paid order
 
 
@@ -64,10 +71,15 @@ class _Line(Model, frozen=True):
     quantity: int
     current_quantity: int
     requires_shipping: bool
+    is_gift_card: bool
 
     @property
     def variant_sku(self) -> str:
         return ((self.variant and self.variant.sku) or "").strip()
+
+    @property
+    def ordered_sku(self) -> str:
+        return (self.sku or "").strip() or self.variant_sku
 
 
 class _AssignedLine(Model, frozen=True):
@@ -113,8 +125,17 @@ class _Tracking(Model, frozen=True):
 class _Fulfillment(Model, frozen=True):
     id: str
     status: str
+    created_at: Time
+    updated_at: Time
+    location: _Id | None
     tracking_info: list[_Tracking]
     fulfillment_line_items: _Nodes[_ShippedLine]
+
+    def units(self) -> Counter[str]:
+        units = Counter[str]()
+        for shipped in self.fulfillment_line_items.nodes:
+            units[numeric_id(shipped.line_item.id)] += shipped.quantity or 0
+        return +units
 
 
 class _Transaction(Model, frozen=True):
@@ -123,10 +144,42 @@ class _Transaction(Model, frozen=True):
     amount_set: _Money
 
 
+class _RefundedLine(Model, frozen=True):
+    quantity: int
+    restock_type: str
+    location: _Id | None
+    line_item: _Id
+    subtotal_set: _Money
+    total_tax_set: _Money
+
+
+class _RefundedShipping(Model, frozen=True):
+    subtotal_amount_set: _Money
+    tax_amount_set: _Money
+
+
 class _Refund(Model, frozen=True):
+    id: str
+    created_at: Time | None
     total_refunded_set: _Money
-    refund_line_items: _Nodes[object]
-    refund_shipping_lines: _Nodes[object]
+    refund_line_items: _Nodes[_RefundedLine]
+    refund_shipping_lines: _Nodes[_RefundedShipping]
+
+    def returned_to(self, location: str) -> Counter[str]:
+        """Return, by line, the shipped units that staff have put back into the location's stock."""
+        units = Counter[str]()
+        for line in self.refund_line_items.nodes:
+            if line.restock_type == "RETURN" and line.location == _Id(location):
+                units[numeric_id(line.line_item.id)] += line.quantity
+        return units
+
+
+class _Risk(Model, frozen=True):
+    recommendation: str
+    assessments: list[dict[str, str]]
+
+    def has_level(self, level: str) -> bool:
+        return {"riskLevel": level} in self.assessments
 
 
 class _Order(Model, frozen=True):
@@ -136,6 +189,9 @@ class _Order(Model, frozen=True):
     cancelled_at: str | None
     closed_at: str | None
     test: bool
+    taxes_included: bool
+    risk: _Risk
+    disputes: list[dict[str, str]]
     display_financial_status: str | None
     current_total_price_set: _Money
     total_outstanding_set: _Money
@@ -149,14 +205,16 @@ class _Order(Model, frozen=True):
 
 
 class _Payment(NamedTuple):
-    received: int
-    refunded: int
-    itemized: int
-    is_paid: bool
+    received: int | None = None
+    refunded: int = 0
+    itemized: int = 0
+    pending_refunds: int = 0
+    uncaptured: int = 0
+    is_paid: bool = False
 
     @property
     def is_refunded(self) -> bool:
-        return 0 < self.received <= self.refunded
+        return 0 < (self.received or 0) <= self.refunded
 
 
 class _Verdict(NamedTuple):
@@ -165,44 +223,54 @@ class _Verdict(NamedTuple):
     needs_attention: bool = False
 
 
-def snapshot(document: dict[str, Any], location: str, *, include_unpaid: bool) -> OrderSnapshot:
+def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *, now: datetime) -> OrderSnapshot:
     """Return the order as seen from a location. Its `raw` lists the assignments that the location can fulfill."""
     order = parse(document, _Order)
-    lines = {numeric_id(line.id): line for line in order.line_items.nodes if line.requires_shipping}
-    shipments, assignments = _shipments(order, lines), _assignments(order, lines, location)
-    shipped, assigned = Counter[str](), Counter[str]()
-    for shipment in shipments:
-        shipped.update(shipment.units)
+    age = now - order.created_at
+    all_lines = {numeric_id(line.id): line for line in order.line_items.nodes}
+    physical = {key: line for key, line in all_lines.items() if line.requires_shipping}
+    elsewhere = _lines_elsewhere(order, physical, location, is_routed=age >= _ROUTING_TIME)
+    lines = {key: line for key, line in physical.items() if key not in elsewhere}
+    shipments = _shipments(order, lines)
+    assignments = _assignments(order, lines, location)
+    shipped = sum((Counter(shipment.units) for shipment in shipments), Counter[str]())
+    assigned = Counter[str]()
     for assignment in assignments:
         assigned[assignment.line] += assignment.units
     # `currentQuantity` alone would miscount after a return. Fulfillment orders alone can be missing or hidden from the
     # app, and can still list units that were refunded without restocking.
-    unshipped = {
-        key: 0
-        if order.cancelled_at
-        else min(line.current_quantity, max(assigned[key], line.current_quantity - shipped[key]))
-        for key, line in lines.items()
-    }
-    payment, financial_status = _payment(order), order.display_financial_status
-    if order.test:
+    unshipped = dict.fromkeys(lines, 0)
+    if not order.cancelled_at:
+        for key, line in lines.items():
+            unshipped[key] = min(line.current_quantity, max(assigned[key], line.current_quantity - shipped[key]))
+    payment = _payment(order)
+    financial_status = order.display_financial_status
+    is_ignored_test = order.test and not settings.include_test_orders
+    if is_ignored_test:
         verdict = _Verdict("ignored", "a test order")
     elif order.cancelled_at:
         verdict = _Verdict("cancelled")
-    elif payment is None:
+    elif payment.received is None:
         verdict = _attention("paid in a currency or with amounts that cannot be read")
     elif any(unshipped.values()):
         verdict = _unshipped_verdict(
             order,
             [each for each in assignments if unshipped[each.line]],
-            payment._replace(is_paid=True) if include_unpaid and financial_status == "PENDING" else payment,
+            payment._replace(is_paid=True) if settings.include_unpaid and financial_status == "PENDING" else payment,
             is_routed=all(units <= assigned[key] for key, units in unshipped.items()),
         )
     else:
         is_refunded = payment.is_refunded and any(line.quantity > shipped[key] for key, line in lines.items())
         parts = order.fulfillment_orders.nodes
-        is_elsewhere = shipments and parts and not any(part.ships_from(location) for part in parts)
-        elsewhere = _Verdict("ignored", "sold in a store or shipped from another location")
-        verdict = elsewhere if is_elsewhere else _Verdict("refunded" if is_refunded else "completed")
+        verdict = _Verdict("refunded" if is_refunded else "completed")
+        if shipments and parts and not any(part.ships_from(location) for part in parts):
+            verdict = _Verdict("ignored", "sold in a store or shipped from another location")
+    if verdict.status == "open" and order.risk.has_level("PENDING") and age < _ASSESSMENT_TIME:
+        verdict = _Verdict("blocked", "waiting for the shop's fraud analysis")
+    # Fulfilling a gift card would issue it, which staff may have postponed on purpose.
+    virtual = {key: line for key, line in all_lines.items() if not (line.requires_shipping or line.is_gift_card)}
+    fulfillable = [] if order.cancelled_at else _assignments(order, lines | virtual, location)
+    returned = sum((refund.returned_to(location) for refund in order.refunds), Counter[str]())
     return OrderSnapshot(
         id=numeric_id(order.id),
         created_at=order.created_at,
@@ -210,20 +278,118 @@ def snapshot(document: dict[str, Any], location: str, *, include_unpaid: bool) -
         status=verdict.status,
         reason=verdict.reason,
         needs_attention=verdict.needs_attention,
-        exported=GraphqlOrder(JsonObject(document | {"totalOutstandingSet": None})),  # the status covers the balance
-        lines=[
-            ShopLine(id=key, sku=(line.sku or "").strip() or line.variant_sku, quantity=shipped[key] + unshipped[key])
-            for key, line in lines.items()
-        ],
+        payment_warnings=list(_payment_warnings(order)),
+        exported=_ConnectedOrder(document, elsewhere, _delivery_methods(order, location)),
+        lines=[ShopLine(id=key, sku=lines[key].ordered_sku, quantity=shipped[key] + unshipped[key]) for key in lines],
+        lines_elsewhere=elsewhere,
         shipments=shipments,
         currency=order.current_total_price_set.presentment_money.currency_code,
         collected=financial_status in _COLLECTED,
-        received=payment.received if payment else None,
-        refunded=payment.refunded if payment else 0,
-        itemized=payment.itemized if payment else 0,
-        reserved=_reserved(order, lines, location),
-        raw=[each for each in assignments if each.is_ours and each.status in _SHIPPABLE and not order.cancelled_at],
+        received=payment.received,
+        uncaptured=payment.uncaptured,
+        refunded=payment.refunded,
+        itemized=payment.itemized,
+        pending_refunds=payment.pending_refunds,
+        restocked={key: units for key, units in returned.items() if key in lines},
+        counter_movements=[] if is_ignored_test else list(_counter_movements(order, physical, location)),
+        reserved=_reserved(order, physical, location),
+        raw=[each for each in fulfillable if each.is_ours and each.status in _SHIPPABLE],
     )
+
+
+class _ConnectedOrder(GraphqlOrder):
+    """An order as the location ships it. The lines of others are virtual in it, so that the total stays right."""
+
+    def __init__(self, document: dict[str, Any], elsewhere: set[str], methods: set[str]) -> None:
+        nodes = document["lineItems"]["nodes"]
+        lines = [line | {"requiresShipping": False} if numeric_id(line["id"]) in elsewhere else line for line in nodes]
+        # The snapshot's status covers the balance.
+        super().__init__(JsonObject(document | {"lineItems": {"nodes": lines}, "totalOutstandingSet": None}))
+        self._methods = methods
+
+    def details(self) -> Details:
+        """Use the type of the delivery method. Staff can name a shipping rate "Local pickup", so its name still counts."""
+        details = super().details()
+        if self._methods == {"PICK_UP"}:
+            details.pickup = True
+        elif "PICK_UP" in self._methods:
+            raise CommandRefused("is pickup for some lines and delivery for others", field="delivery_method")
+        elif self._methods:
+            details.pickup = False
+        if "LOCAL" in self._methods:
+            details.delivery = "local"
+        elif "PICKUP_POINT" in self._methods:
+            details.delivery = "to a pickup point"
+        return details
+
+
+def _delivery_methods(order: _Order, location: str) -> set[str]:
+    """Return the method types of the location's unfinished fulfillment orders, or else of its finished ones."""
+    parts = [part for part in order.fulfillment_orders.nodes if part.ships_from(location)]
+    parts = [part for part in parts if part.delivery_method != _DeliveryMethod("NONE")]
+    unfinished = [part for part in parts if part.status not in _FINISHED]
+    return {part.delivery_method.method_type for part in unfinished or parts if part.delivery_method}
+
+
+def _lines_elsewhere(order: _Order, lines: dict[str, _Line], location: str, *, is_routed: bool) -> set[str]:
+    """Return the lines of which the location ships no unit, unless that is true of all, so that the order is not ours."""
+    assignments = _assignments(order, lines, location)
+    ours = {each.line for each in assignments if each.is_ours}
+    others = {each.line for each in assignments if not each.is_ours} | _counter_lines(order, location)
+    for fulfillment in order.fulfillments:
+        if fulfillment.status != "SUCCESS":
+            continue
+        if fulfillment.location in {_Id(location), None}:
+            ours |= fulfillment.units().keys() - _counter_lines(order, location)
+        else:
+            others |= fulfillment.units().keys()
+    if is_routed and any(part.ships_from(location) for part in order.fulfillment_orders.nodes):
+        others |= {key for key, line in lines.items() if line.current_quantity}
+    elsewhere = (others - ours) & lines.keys()
+    return set() if elsewhere == lines.keys() else elsewhere
+
+
+def _counter_lines(order: _Order, location: str) -> set[str]:
+    """Return the lines that the location sells at its counter and does not also ship."""
+    sold = set[str]()
+    shipped = set[str]()
+    for part in order.fulfillment_orders.nodes:
+        keys = {numeric_id(line.line_item.id) for line in part.line_items.nodes}
+        if part.ships_from(location):
+            shipped |= keys
+        elif part.is_at(location):
+            sold |= keys
+    return sold - shipped
+
+
+def _counter_movements(order: _Order, lines: dict[str, _Line], location: str) -> Iterator[CounterMovement]:
+    """Yield what the location has sold at its counter, and what it has taken back."""
+    counter_lines = _counter_lines(order, location)
+    shipped_here = set[str]()
+    for fulfillment in order.fulfillments:
+        if fulfillment.location not in {_Id(location), None} or fulfillment.status not in {"SUCCESS", "CANCELLED"}:
+            continue
+        for key, units in fulfillment.units().items():
+            if key not in counter_lines or key not in lines:
+                shipped_here.add(key)
+                continue
+            name = f"{numeric_id(fulfillment.id)}-{key}"
+            yield CounterMovement(name, lines[key].ordered_sku, -units, fulfillment.created_at)
+            if fulfillment.status == "CANCELLED":
+                yield CounterMovement(f"{name}-cancelled", lines[key].ordered_sku, units, fulfillment.updated_at)
+    for refund in order.refunds:
+        for key, units in refund.returned_to(location).items():
+            if key in lines:
+                name = f"{numeric_id(refund.id)}-{key}-returned"
+                at = refund.created_at or order.updated_at
+                yield CounterMovement(name, lines[key].ordered_sku, units, at, needs_count=key in shipped_here)
+
+
+def _payment_warnings(order: _Order) -> Iterator[str]:
+    if order.risk.recommendation == "CANCEL" or order.risk.has_level("HIGH"):
+        yield "the shop rates the risk of fraud as high"
+    if any(dispute.get("status") != "WON" for dispute in order.disputes):
+        yield "the customer has disputed the payment"
 
 
 def _unshipped_verdict(order: _Order, assignments: list[Assignment], payment: _Payment, *, is_routed: bool) -> _Verdict:
@@ -250,16 +416,12 @@ def _attention(reason: str) -> _Verdict:
 def _shipments(order: _Order, lines: dict[str, _Line]) -> list[Shipment]:
     shipments = []
     for fulfillment in order.fulfillments:
-        units = Counter[str]()
-        for shipped in fulfillment.fulfillment_line_items.nodes:
-            if (key := numeric_id(shipped.line_item.id)) in lines and shipped.quantity:
-                units[key] += shipped.quantity
+        units = {key: quantity for key, quantity in fulfillment.units().items() if key in lines}
         if units and fulfillment.status == "SUCCESS":
             tracking = next(iter(fulfillment.tracking_info), _Tracking("", ""))
-            number, carrier = tracking.number or "", tracking.company or ""
-            shipments.append(
-                Shipment(id=numeric_id(fulfillment.id), tracking=number, carrier=carrier, units=dict(units))
-            )
+            number = tracking.number or ""
+            carrier = tracking.company or ""
+            shipments.append(Shipment(id=numeric_id(fulfillment.id), tracking=number, carrier=carrier, units=units))
     return shipments
 
 
@@ -267,7 +429,7 @@ def _assignments(order: _Order, lines: dict[str, _Line], location: str) -> list[
     return [
         Assignment(key, line.remaining_quantity, part.id, line.id, part.status, part.ships_from(location))
         for part in order.fulfillment_orders.nodes
-        if part.status not in {"CLOSED", "CANCELLED"}
+        if part.status not in _FINISHED
         for line in part.line_items.nodes
         if (key := numeric_id(line.line_item.id)) in lines and line.remaining_quantity > 0
     ]
@@ -283,29 +445,39 @@ def _reserved(order: _Order, lines: dict[str, _Line], location: str) -> dict[str
     return dict(+reserved)
 
 
-def _payment(order: _Order) -> _Payment | None:
-    """Return None if an amount is unreadable, so that this order does not block others."""
+def _payment(order: _Order) -> _Payment:
+    """Leave `received` unknown if an amount is unreadable, so that this order does not block others."""
 
     def amount(money: _Money) -> int:
         currency = parse_currency(order.current_total_price_set.presentment_money.currency_code)
         return parse_spreadsheet_amount(money.presentment_money.amount, currency, "amount", ".")
 
+    def itemized(refund: _Refund) -> int:
+        """Return the part of a refund that pays for the units and the shipping that it names."""
+        value = 0
+        for line in refund.refund_line_items.nodes:
+            value += amount(line.subtotal_set) + (0 if order.taxes_included else amount(line.total_tax_set))
+        for shipping in refund.refund_shipping_lines.nodes:
+            value += amount(shipping.subtotal_amount_set) + amount(shipping.tax_amount_set)
+        return min(value, amount(refund.total_refunded_set))
+
     status = order.display_financial_status
-    itemized = [each for each in order.refunds if each.refund_line_items.nodes or each.refund_shipping_lines.nodes]
+    refunds = [each for each in order.transactions if each.kind == "REFUND"]
     try:
-        received, capturable = amount(order.total_received_set), amount(order.total_capturable_set)
-        refunded = sum(amount(t.amount_set) for t in order.transactions if (t.kind, t.status) == ("REFUND", "SUCCESS"))
+        received = amount(order.total_received_set)
+        capturable = amount(order.total_capturable_set)
+        unreceived = amount(order.current_total_price_set) - received
+        refunded = sum(amount(each.amount_set) for each in refunds if each.status == "SUCCESS")
         # Shopify does not document whether an authorized amount counts as outstanding.
-        owed = (
-            amount(order.current_total_price_set) - received - capturable
-            if capturable
-            else amount(order.total_outstanding_set)
-        )
+        owed = unreceived - capturable if capturable else amount(order.total_outstanding_set)
+        was_authorized = capturable or status in {"EXPIRED", "VOIDED"}
         return _Payment(
             received=received,
             refunded=refunded,
-            itemized=min(refunded, sum(amount(each.total_refunded_set) for each in itemized)),
+            itemized=min(refunded, sum(map(itemized, order.refunds))),
+            pending_refunds=sum(amount(each.amount_set) for each in refunds if each.status in _PENDING),
+            uncaptured=max(0, unreceived) if was_authorized else 0,
             is_paid=status in _COLLECTED and owed <= (0 if status == "PARTIALLY_PAID" else _ROUNDING),
         )
     except CommandRefused:
-        return None
+        return _Payment()

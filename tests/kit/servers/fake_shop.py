@@ -114,6 +114,35 @@ class FakeShop(ABC):
     def ship(self, order: str, tracking: str = "") -> None:
         """Record in the shop that all remaining goods have shipped."""
 
+    def sell_at_counter(self, units: dict[str, int]) -> str:
+        """Sell available units to a customer who pays and takes them at once, and return the order."""
+        raise NotPossible
+
+    def return_at_counter(self, order: str, units: dict[str, int], *, restock: bool = True) -> None:
+        """Refund units of a counter sale."""
+        raise NotPossible
+
+    def checkout_authorized(self, units: dict[str, int]) -> str:
+        """Order with a payment that is only authorized. `pay` captures it."""
+        raise NotPossible
+
+    def expire_authorization(self, order: str) -> None:
+        raise NotPossible
+
+    def flag_risk(self, order: str) -> None:
+        """Rate the risk of fraud as high."""
+        raise NotPossible
+
+    def dispute(self, order: str) -> None:
+        raise NotPossible
+
+    def refund_pending(self, order: str, units: dict[str, int] | None = None, *, amount: int = 0) -> None:
+        """Like `refund`, but the money moves only with `finish_refunds`."""
+        raise NotPossible
+
+    def finish_refunds(self, order: str, *, succeed: bool = True) -> None:
+        raise NotPossible
+
     # What a test can observe.
 
     @abstractmethod

@@ -12,7 +12,7 @@ from graphql import GraphQLError
 
 from tests.kit.servers.shopify import nodes, schema
 from tests.kit.servers.shopify.nodes import gid
-from tests.kit.servers.shopify.store import CLIENT_SECRET, WAREHOUSE, Store
+from tests.kit.servers.shopify.store import CLIENT_SECRET, PRINTER, WAREHOUSE, Store
 
 CLIENT_ID = "fake-client-id"
 BUCKET, RESTORE_RATE, MAX_COST = 2000, 100, 1000
@@ -103,6 +103,7 @@ class FakeShopify(Store):
             "order": lambda _info, **arguments: self._node(arguments["id"]),
             "nodes": lambda _info, ids: [self._node(each) for each in ids],
             "orders": self._search_orders,
+            "fulfillmentOrders": self._search_fulfillment_orders,
             "productVariants": self._search_variants,
             "fulfillmentCreate": self._create_fulfillment,
             "inventorySetQuantities": self._set_quantities,
@@ -113,10 +114,15 @@ class FakeShopify(Store):
         return not order.deleted and ("read_all_orders" in self.scopes or (self.now - order.created_at).days < 60)
 
     def _order_node(self, order):
-        return nodes.order_node(order, self.routed(order))
+        return nodes.order_node(order, self._visible_parts(order))
+
+    def _visible_parts(self, order):
+        """Omit the fulfillment orders that the app's scopes do not cover, without an error."""
+        sees_services = "read_third_party_fulfillment_orders" in self.scopes
+        return [part for part in self.routed(order) if sees_services or part.location != PRINTER]
 
     def _node(self, global_id):
-        if not (match := re.fullmatch(r"gid://shopify/(Order|FulfillmentOrder|Fulfillment)/(\d+)", global_id)):
+        if not (match := re.fullmatch(r"gid://shopify/(Order|FulfillmentOrder|Fulfillment|Refund)/(\d+)", global_id)):
             raise GraphQLError(f"Invalid global id '{global_id}'")
         kind, number = match[1], int(match[2])
         order = self.orders.get(match[2]) if kind == "Order" else self.owners.get(number)
@@ -125,7 +131,10 @@ class FakeShopify(Store):
         if kind == "Fulfillment":
             return next(nodes.fulfillment_node(each) for each in order.fulfillments if each.id == number)
         if kind == "FulfillmentOrder":
-            return next((nodes.fulfillment_order_node(part) for part in order.parts if part.id == number), None)
+            parts = self._visible_parts(order)
+            return next((nodes.fulfillment_order_node(order, part) for part in parts if part.id == number), None)
+        if kind == "Refund":
+            return next(nodes.refund_node(each) for each in order.refunds if each.id == number)
         return self._order_node(order)
 
     def _search_orders(self, _info, first, after=None, query=None, **sorting):
@@ -145,6 +154,20 @@ class FakeShopify(Store):
                 )
                 found.append(((sign * int(at.timestamp()), sign * order.id), order))
         return nodes.page(sorted(found), self._order_node, first, after)
+
+    def _search_fulfillment_orders(self, _info, first, after=None, query=None, **options):
+        match = re.fullmatch(r"updated_at:>='([\d-]{10}T[\d:]{8}Z)'", query or "")
+        if not match or options["sortKey"] != "UPDATED_AT":
+            raise GraphQLError(f"unsupported filter {query}")
+        since = datetime.fromisoformat(match[1])
+        indexed_until = self.now - timedelta(seconds=self.index_lag_s)
+        found = []
+        for order in filter(self._is_visible, self.orders.values()):
+            for part in self._visible_parts(order):
+                indexed = next((at for at in reversed(part.updates) if at <= indexed_until), None)
+                if indexed and indexed >= since and (options["includeClosed"] or part.remaining.total()):
+                    found.append(((int(indexed.timestamp()), part.id), (order, part)))
+        return nodes.page(sorted(found), lambda pair: nodes.fulfillment_order_node(*pair), first, after)
 
     def _search_variants(self, _info, first, after=None, query=None, **_):
         if not (match := re.fullmatch(r"(?:id:>(\d+))?", query or "")):

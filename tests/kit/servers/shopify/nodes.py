@@ -50,12 +50,12 @@ def order_node(order, parts):
     shipped = dict.fromkeys(lines, 0)
     for fulfillment in order.fulfillments:
         for line, units in fulfillment.units.items():
-            shipped[line] += units
+            shipped[line] += units if fulfillment.status == "SUCCESS" else 0
     progress = "UNFULFILLED" if not order.fulfillments else "PARTIALLY_FULFILLED" if unshipped else "FULFILLED"
     is_held = any(part.status == "ON_HOLD" and part.remaining.total() for part in parts)
     shipping = {
         "id": gid("ShippingLine", order.id),
-        "title": "Standard",
+        "title": order.shipping_title,
         "currentDiscountedPriceSet": _money(order.shipping),
         "taxLines": [{"priceSet": _money(_tax(order.shipping))}],
     }
@@ -72,11 +72,12 @@ def order_node(order, parts):
         "displayFinancialStatus": order.financial_status,
         "displayFulfillmentStatus": "ON_HOLD" if is_held else progress,
         "email": "customer@example.com",
+        "note": order.note or None,
         "tags": [],
         "customerLocale": "de",
         "taxesIncluded": True,
         "dutiesIncluded": False,
-        "shippingAddress": address,
+        "shippingAddress": address if order.street else None,
         "billingAddress": address,
         "currentSubtotalLineItemsQuantity": sum(line.current for line in lines),
         "currentTotalPriceSet": _money(order.total),
@@ -89,23 +90,46 @@ def order_node(order, parts):
             {"kind": "SALE", "status": "SUCCESS" if order.received else "PENDING", "amountSet": _money(order.received)},
             *({"kind": "REFUND", "status": r.status, "amountSet": _money(r.amount)} for r in order.refunds if r.amount),
         ],
-        "refunds": [
-            {
-                "totalRefundedSet": _money(refund.amount),
-                "refundLineItems": connection([{}] * refund.has_lines),
-                "refundShippingLines": connection([]),
-            }
-            for refund in order.refunds
-        ],
+        "risk": {
+            "recommendation": {"HIGH": "CANCEL", "MEDIUM": "INVESTIGATE", "LOW": "ACCEPT"}.get(order.risk, "NONE"),
+            "assessments": [{"riskLevel": order.risk}],
+        },
+        "disputes": [{"status": status} for status in order.disputes],
+        "refunds": [refund_node(refund) for refund in order.refunds],
         "lineItems": connection(lines, lambda line: _line_node(line, shipped[line])),
         "shippingLine": shipping,
         "shippingLines": connection([shipping]),
-        "fulfillmentOrders": connection(parts, fulfillment_order_node),
+        "fulfillmentOrders": connection(parts, lambda part: fulfillment_order_node(order, part)),
         "fulfillments": [fulfillment_node(each) for each in order.fulfillments],
     }
 
 
-def fulfillment_order_node(part):
+def refund_node(refund):
+    lines = [
+        {
+            "id": gid("RefundLineItem", f"{refund.id}{index}"),
+            "quantity": units,
+            "restockType": restock_type,
+            "location": None if restock_type == "NO_RESTOCK" else {"id": gid("Location", line.variant.location)},
+            "lineItem": {"id": gid("LineItem", line.id)},
+            "subtotalSet": _money(units * line.variant.price),
+            "totalTaxSet": _money(_tax(units * line.variant.price)),
+        }
+        for index, (line, units, restock_type) in enumerate(refund.lines)
+    ]
+    tax = _tax(refund.shipping)
+    shipping = {"subtotalAmountSet": _money(refund.shipping - tax), "taxAmountSet": _money(tax)}
+    return {
+        "__typename": "Refund",
+        "id": gid("Refund", refund.id),
+        "createdAt": timestamp(refund.created_at),
+        "totalRefundedSet": _money(refund.amount),
+        "refundLineItems": connection(lines),
+        "refundShippingLines": connection([shipping] if refund.shipping else []),
+    }
+
+
+def fulfillment_order_node(order, part):
     def line_node(line):
         return {
             "id": part.line_id(line),
@@ -117,6 +141,8 @@ def fulfillment_order_node(part):
     return {
         "__typename": "FulfillmentOrder",
         "id": gid("FulfillmentOrder", part.id),
+        "orderId": gid("Order", order.id),
+        "updatedAt": timestamp(part.updates[-1]),
         "status": part.status if part.remaining.total() else "CLOSED",
         "assignedLocation": {"location": {"id": gid("Location", part.location)}},
         "deliveryMethod": {"methodType": part.method},
@@ -130,6 +156,9 @@ def fulfillment_node(fulfillment):
         "__typename": "Fulfillment",
         "id": gid("Fulfillment", fulfillment.id),
         "status": fulfillment.status,
+        "createdAt": timestamp(fulfillment.created_at),
+        "updatedAt": timestamp(fulfillment.updated_at),
+        "location": {"id": gid("Location", fulfillment.location)},
         "trackingInfo": [fulfillment.tracking] if fulfillment.tracking else [],
         "fulfillmentLineItems": connection(lines),
     }
@@ -166,6 +195,7 @@ def _line_node(line, shipped):
         "currentQuantity": line.current,
         "unfulfilledQuantity": line.current - shipped,  # negative after a return, as real shops report it
         "requiresShipping": not line.variant.virtual,
+        "isGiftCard": line.variant.is_gift_card,
         "variant": {"sku": line.variant.sku or None},
         "weight": {"unit": "KILOGRAMS", "value": 0.2},
         "customAttributes": [],

@@ -11,7 +11,8 @@ from itertools import count
 
 from tests.kit.servers.fake_shop import FakeShop, NotPossible
 
-WAREHOUSE, STORE = 61, 62
+WAREHOUSE, STORE, PRINTER = 61, 62, 63
+"""`PRINTER` is the location of a fulfillment service."""
 SHIPPING = 490
 CLIENT_SECRET = "fake-client-secret"
 
@@ -24,6 +25,8 @@ class Variant:
     on_hand: int | None
     virtual: bool
     status: str = "ACTIVE"
+    location: int = WAREHOUSE
+    is_gift_card: bool = False
 
 
 @dataclass(eq=False)
@@ -43,13 +46,14 @@ class Line:
 
 @dataclass(eq=False)
 class FulfillmentOrder:
-    """`status` applies while units remain."""
+    """`status` applies while units remain. `updates` holds all modification times."""
 
     id: int
     location: int = WAREHOUSE
     status: str = "OPEN"
     method: str = "SHIPPING"
     remaining: Counter[Line] = field(default_factory=Counter)
+    updates: list[datetime] = field(default_factory=list)
 
     def line_id(self, line):
         return f"gid://shopify/FulfillmentOrderLineItem/{self.id}{line.id}"
@@ -60,14 +64,22 @@ class Fulfillment:
     id: int
     units: dict[Line, int]
     tracking: dict[str, str]
+    location: int
+    created_at: datetime
+    updated_at: datetime
     by_api: bool = False
     status: str = "SUCCESS"
 
 
 @dataclass
 class Refund:
+    """`lines` holds (line, units, restock type) triples."""
+
+    id: int
+    created_at: datetime
     amount: int
-    has_lines: bool
+    lines: list[tuple[Line, int, str]]
+    shipping: int = 0
     status: str = "SUCCESS"
 
 
@@ -86,11 +98,16 @@ class Order:
     fulfillments: list[Fulfillment] = field(default_factory=list)
     refunds: list[Refund] = field(default_factory=list)
     shipping: int = SHIPPING
+    shipping_title: str = "Standard"
+    note: str = ""
     received: int = 0
     authorized: int = 0
     forgiven: int = 0
     emails: int = 0
     cancelled_at: datetime | None = None
+    risk: str = "LOW"
+    disputes: list[str] = field(default_factory=list)
+    is_expired: bool = False
     test: bool = False
     deleted: bool = False
 
@@ -101,6 +118,10 @@ class Order:
     @property
     def net_payment(self):
         return self.received - sum(refund.amount for refund in self.refunds if refund.status == "SUCCESS")
+
+    @property
+    def refundable(self):
+        return self.net_payment - sum(refund.amount for refund in self.refunds if refund.status == "PENDING")
 
     @property
     def outstanding(self):
@@ -116,6 +137,8 @@ class Order:
 
     @property
     def financial_status(self):
+        if not self.received and self.is_expired:
+            return "EXPIRED"
         if not self.received:
             return "VOIDED" if self.cancelled_at else "AUTHORIZED" if self.authorized else "PENDING"
         if not self.net_payment:
@@ -141,14 +164,22 @@ def staff_action(method):
 
 
 class Store(FakeShop):
-    """A shop with prices that include 19% tax. Only the location `WAREHOUSE` counts its stock."""
+    """A shop with prices that include 19% tax. Only the location `WAREHOUSE` counts its stock.
+
+    - `hold_modifies_order`: one report (community.shopify.com, topic 322697) says that a hold does not.
+    - `fulfills_virtual_lines`: a shop can fulfill them at checkout. Otherwise they wait for a fulfillment.
+    - `captures_when_fulfilled`: the shop captures an authorized payment once the whole order is fulfilled.
+    """
 
     def __init__(self, *, live=False):
         self.routing_delay_s = 0.0
+        self.hold_modifies_order = False
+        self.fulfills_virtual_lines = False
+        self.captures_when_fulfilled = False
         self.locations = {WAREHOUSE: "Warehouse"}
         self.variants: dict[str, Variant] = {}
         self.orders: dict[str, Order] = {}
-        self.owners: dict[int, Order] = {}  # by the ID of a fulfillment or fulfillment order
+        self.owners: dict[int, Order] = {}  # by the ID of a fulfillment, fulfillment order or refund
         self._committed = Counter()
         self._ids = count(5_000_000_001)
         super().__init__(live=live)
@@ -171,6 +202,73 @@ class Store(FakeShop):
             self.touch(order, "orders/create")
             return str(order.id)
 
+    def checkout_authorized(self, units):
+        with self.lock:
+            order = self.orders[self.checkout(units, paid=False)]
+            order.authorized = order.total
+            return str(order.id)
+
+    def sell_at_counter(self, units, *, to_ship=None):
+        """`to_ship` holds further units of other SKUs, which the customer orders in the same sale."""
+        with self.lock:
+            order = self.orders[self.checkout(units | (to_ship or {}))]
+            for sku in units:
+                self.move(str(order.id), sku, WAREHOUSE)
+                part = order.parts[-1]
+                part.method = "RETAIL"
+                self.fulfill(order, [(part, order.lines[sku], units[sku])], {})
+            if not to_ship:
+                order.shipping = 0
+                order.received = order.total
+            return str(order.id)
+
+    def return_at_counter(self, order, units, *, restock=True):
+        self.refund(order, units, restock=restock)
+
+    @staff_action
+    def cancel_fulfillment(self, order):
+        """Cancel the latest fulfillment, which puts its units back on hand and into a new fulfillment order."""
+        fulfillment = order.fulfillments[-1]
+        fulfillment.status = "CANCELLED"
+        fulfillment.updated_at = self.now
+        method = order.parts[-1].method
+        part = self._new_part(order, fulfillment.location)
+        part.method = method
+        for line, units in fulfillment.units.items():
+            self._assign(part, line, units)
+            line.variant.on_hand += units
+
+    @staff_action
+    def expire_authorization(self, order):
+        if not order.authorized:
+            raise NotPossible
+        order.authorized = 0
+        order.is_expired = True
+
+    @staff_action
+    def flag_risk(self, order):
+        order.risk = "HIGH"
+
+    @staff_action
+    def dispute(self, order):
+        if not order.received:
+            raise NotPossible
+        order.disputes.append("NEEDS_RESPONSE")
+
+    def refund_pending(self, order, units=None, *, amount=0):
+        with self.lock:
+            self.refund(order, units, amount=amount)
+            self.orders[order].refunds[-1].status = "PENDING"
+
+    def finish_refunds(self, order, *, succeed=True):
+        """Leave the modification time alone, because Shopify does not promise to change it."""
+        with self.lock:
+            pending = [refund for refund in self.orders[order].refunds if refund.status == "PENDING"]
+            if not pending:
+                raise NotPossible
+            for refund in pending:
+                refund.status = "SUCCESS" if succeed else "FAILURE"
+
     @staff_action
     def pay(self, order):
         if order.outstanding <= 0:
@@ -178,7 +276,6 @@ class Store(FakeShop):
         order.received, order.authorized = order.received + order.outstanding, 0
 
     def hold(self, order, *, held=True):
-        """A release leaves the modification time alone, because Shopify does not promise to change it."""
         with self.lock:
             order, (old, new) = self.orders[order], ("OPEN", "ON_HOLD") if held else ("ON_HOLD", "OPEN")
             parts = [part for part in self.routed(order) if part.remaining.total() and part.status == old]
@@ -186,7 +283,8 @@ class Store(FakeShop):
                 raise NotPossible
             for part in parts:
                 part.status = new
-            if held:
+                part.updates.append(self.now.replace(microsecond=0))
+            if self.hold_modifies_order:
                 self.touch(order)
             topic = "fulfillment_orders/" + ("placed_on_hold" if held else "hold_released")
             self._send(topic, {"fulfillment_order": {"id": f"gid://shopify/FulfillmentOrder/{parts[0].id}"}})
@@ -196,9 +294,8 @@ class Store(FakeShop):
         """Refund the payment. Shopify does not cancel an order of which goods have shipped."""
         if any(not line.variant.virtual for each in order.fulfillments for line in each.units):
             raise NotPossible
-        for line in order.lines.values():
-            self._remove_units(order, line, line.current)
-        order.refunds.append(Refund(order.net_payment, has_lines=True))
+        lines = [part for line in order.lines.values() for part in self._remove_units(order, line, line.current)]
+        self._add_refund(order, order.refundable, lines, order.shipping)
         order.cancelled_at, order.shipping, order.authorized, order.forgiven = self.now, 0, 0, 0
 
     def delete(self, order):
@@ -222,42 +319,56 @@ class Store(FakeShop):
             self._require_stock(sku, change)
             self._add_units(order, sku, change)
         else:
-            self._remove_units(order, line, -change)
-            order.refunds.append(Refund(0, has_lines=True))
+            self._add_refund(order, 0, self._remove_units(order, line, -change))
 
     @staff_action
     def change_address(self, order, street):
         order.street = street
 
     @staff_action
-    def refund(self, order, units=None, *, amount=0):
+    def change_note(self, order, text):
+        order.note = text
+
+    @staff_action
+    def change_shipping_method(self, order, title):
+        order.shipping_title = title
+
+    @staff_action
+    def refund(self, order, units=None, *, amount=0, restock=True):
         lines = {order.lines.get(sku): quantity for sku, quantity in (units or {}).items()}
         if any(line is None or not 0 < quantity <= line.current for line, quantity in lines.items()):
             raise NotPossible
         money = amount + sum(line.variant.price * quantity for line, quantity in lines.items())
-        if not 0 < money <= order.net_payment:
+        if not 0 < money <= order.refundable:
             raise NotPossible
         order.forgiven += max(amount - max(-order.outstanding, 0), 0)
+        removed = []
         for line, quantity in lines.items():
-            self._remove_units(order, line, quantity)
-        order.refunds.append(Refund(money, has_lines=bool(lines)))
+            removed += self._remove_units(order, line, quantity, restock=restock)
+        self._add_refund(order, money, removed)
 
     @staff_action
     def ship(self, order, tracking=""):
         parts = [part for part in self.routed(order) if part.remaining.total()]
         if not parts or any(part.status != "OPEN" for part in parts):
             raise NotPossible
-        units = [(part, line, quantity) for part in parts for line, quantity in (+part.remaining).items()]
-        self.fulfill(order, units, {"number": tracking} if tracking else {})
+        for location in sorted({part.location for part in parts}):
+            here = [part for part in parts if part.location == location]
+            units = [(part, line, quantity) for part in here for line, quantity in (+part.remaining).items()]
+            self.fulfill(order, units, {"number": tracking} if tracking else {})
 
     @staff_action
     def move(self, order, sku, location=STORE):
         """Move a line's unshipped units to a new fulfillment order, at the same or another location."""
-        line, target = order.lines[sku], self._new_part(order, location)
+        line = order.lines[sku]
+        if not order.unshipped[line]:
+            raise NotPossible
+        target = self._new_part(order, location)
         for part in order.parts[:-1]:
-            units = part.remaining[line]
-            self._assign(part, line, -units)
-            self._assign(target, line, units)
+            if units := part.remaining[line]:
+                self._assign(part, line, -units)
+                self._assign(target, line, units)
+                del part.remaining[line]
         order.parts = [part for part in order.parts if part.remaining.total() or order.fulfillments]
 
     def available(self, sku):
@@ -283,7 +394,7 @@ class Store(FakeShop):
         return [
             (each.tracking.get("number", ""), {line.variant.sku: units for line, units in each.units.items()})
             for each in self.orders[order].fulfillments
-            if each.by_api
+            if each.by_api and not all(line.variant.virtual for line in each.units)
         ]
 
     def shipping_emails(self, order):
@@ -294,7 +405,9 @@ class Store(FakeShop):
 
     def fulfill(self, order, units, tracking, *, by_api=False):
         """Ship (fulfillment order, line, quantity) triples."""
-        fulfillment = Fulfillment(next(self._ids), Counter(), tracking, by_api)
+        fulfillment = Fulfillment(
+            next(self._ids), Counter(), tracking, units[0][0].location, self.now, self.now, by_api
+        )
         for part, line, quantity in units:
             self._assign(part, line, -quantity)
             fulfillment.units[line] += quantity
@@ -302,6 +415,9 @@ class Store(FakeShop):
                 line.variant.on_hand -= quantity
         order.fulfillments.append(fulfillment)
         self.owners[fulfillment.id] = order
+        if self.captures_when_fulfilled and not order.unshipped:
+            order.received += order.authorized
+            order.authorized = 0
         return fulfillment
 
     def touch(self, order, topic="orders/updated"):
@@ -326,23 +442,37 @@ class Store(FakeShop):
     def _add_units(self, order, sku, units):
         line = order.lines.setdefault(sku, Line(next(self._ids), self.variants[sku], sku))
         line.quantity += units
-        unfinished = (part for part in order.parts if part.remaining.total() and part.location == WAREHOUSE)
-        part = (None if line.variant.virtual else next(unfinished, None)) or self._new_part(order)
+        location = line.variant.location
+        method = "NONE" if line.variant.virtual else "SHIPPING"
+        unfinished = (part for part in order.parts if part.remaining.total())
+        part = next((part for part in unfinished if (part.location, part.method) == (location, method)), None)
+        if part is None:
+            part = self._new_part(order, location)
+            part.method = method
         self._assign(part, line, units)
-        if line.variant.virtual:  # Shopify fulfills these at once
+        if line.variant.virtual and self.fulfills_virtual_lines:
             self.fulfill(order, [(part, line, units)], {})
 
-    def _remove_units(self, order, line, units):
-        """Remove unshipped units first, and restock the others."""
+    def _remove_units(self, order, line, units, *, restock=True):
+        """Remove unshipped units first, and restock the others. Return the lines of the refund."""
         line.removed += units
+        shipped = units
         for part in order.parts:
-            if taken := min(units, part.remaining[line]):
+            if taken := min(shipped, part.remaining[line]):
                 self._assign(part, line, -taken)
-                units -= taken
-        if line.variant.on_hand is not None:
-            line.variant.on_hand += units
+                shipped -= taken
+        if line.variant.on_hand is not None and restock:
+            line.variant.on_hand += shipped
+        parts = [(line, units - shipped, "CANCEL"), (line, shipped, "RETURN" if restock else "NO_RESTOCK")]
+        return [part for part in parts if part[1]]
+
+    def _add_refund(self, order, amount, lines, shipping=0):
+        refund = Refund(next(self._ids), self.now, amount, lines, shipping)
+        order.refunds.append(refund)
+        self.owners[refund.id] = order
 
     def _assign(self, part, line, units):
         part.remaining[line] += units
+        part.updates.append(self.now.replace(microsecond=0))
         if part.location == WAREHOUSE:
             self._committed[line.variant] += units

@@ -28,7 +28,7 @@ from orderwright.infrastructure.shops.shopify import client
 from orderwright.infrastructure.shops.shopify.platform import SHOPIFY
 from tests.kit.imports.exports import DAMAGE, damaged
 from tests.kit.servers.shopify import FakeShopify, nodes
-from tests.kit.servers.shopify.store import STORE, WAREHOUSE, Refund
+from tests.kit.servers.shopify.store import STORE, WAREHOUSE
 
 
 @pytest.fixture
@@ -68,6 +68,7 @@ def refund_without_restocking(fake, order):
 
 
 def test_an_order_is_read_shipped_in_parcels_and_refunded(fake, connect):
+    fake.fulfills_virtual_lines = True
     api, order_id = connect(), fake.checkout({"CUP": 3, "TEA": 1, "EBOOK": 1})
     fake.orders[order_id].lines["TEA"].sku = ""
     order = read(api, order_id)
@@ -80,7 +81,7 @@ def test_an_order_is_read_shipped_in_parcels_and_refunded(fake, connect):
     api.report(order, parcel(order, CUP=1), notify=True)
     fake.refund(order_id, {"TEA": 1})
     fake.refund(order_id, amount=100)
-    fake.orders[order_id].refunds.append(Refund(7, has_lines=False, status="PENDING"))
+    fake.refund_pending(order_id, amount=7)
     order = read(api, order_id)
     assert (order.status, order.reserved, order.refunded, order.itemized) == ("open", {"CUP": 2}, 1100, 1000)
     assert [(s.tracking, s.carrier, s.units) for s in order.shipments] == [("T1", "DHL", {order.lines[0].id: 1})]
@@ -125,7 +126,8 @@ def test_each_situation_in_the_shop_has_its_status(fake, connect):
         ([fake.hold], "blocked", 2),
         ([assign(status="SCHEDULED")], "blocked", 0),
         ([assign(status="INCOMPLETE")], "blocked!", 0),
-        ([move("CUP")], "blocked!", 1),
+        ([move("CUP")], "open", 1),
+        ([move("CUP"), add, fake.pay], "blocked!", 2),
         ([lambda order: fake.refund(order, amount=2490)], "blocked!", 2),
         ([change(test=True)], "ignored", 2),
         ([move("CUP"), move("TEA")], "ignored", 0),
@@ -196,7 +198,7 @@ def test_new_deleted_and_old_orders_can_be_invisible(fake, connect):
     api, since, fake.index_lag_s = connect(), fake.now, 60
     kept, deleted = fake.checkout({"CUP": 1}), fake.checkout({"CUP": 1}, paid=False)
     fake.delete(deleted)
-    assert [page.orders for page in api.changes(since)] == [{}]
+    assert [page.orders for page in api.changes(since)] == [{}, {}]
     fake.advance(61 * 86_400)  # the token expires too
     assert (listed(api.changes(since)), list(api.read([kept, deleted, "#1001"]))) == ([kept], [kept])
     fake.scopes.remove("read_all_orders")
@@ -285,7 +287,11 @@ def test_a_webhook_is_verified_and_names_its_order(fake):
         ({"order_edit": {"id": 1, "order_id": 7}}, "7"),
         ({"id": 7}, "7"),
         ({"id": 1, "admin_graphql_api_id": "gid://shopify/Product/1"}, ""),
-        ({"fulfillment_order": {"id": "gid://shopify/FulfillmentOrder/1"}}, ""),
+        ({"fulfillment_order": {"id": "gid://shopify/FulfillmentOrder/1"}}, "gid://shopify/FulfillmentOrder/1"),
+        (
+            {"original_fulfillment_order": {"id": "gid://shopify/FulfillmentOrder/2"}},
+            "gid://shopify/FulfillmentOrder/2",
+        ),
     ):
         assert SHOPIFY.order_in_webhook(json.dumps(payload).encode()) == expected
     with pytest.raises(UndecodableMessage):

@@ -1,0 +1,134 @@
+"""Book the goods that a shop sells or takes back at its counter, for which Orderwright has no order.
+
+Each movement becomes one stock adjustment whose idempotency key is the movement's ID. The key is stored with the
+adjustment, so neither another read, a restart nor a restore can book a movement twice.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import Self
+
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.result import Status
+from orderwright.application.commands.stock_command import StockContext, StockPlan
+from orderwright.application.ports.shop_store import ShopStore
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot
+from orderwright.application.shops.pass_report import Outcome
+from orderwright.application.stock import count_stock
+from orderwright.application.stock.commands import AdjustStock
+from orderwright.domain import stock as stocks
+from orderwright.domain.bundles import Component
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id, encode_id
+
+RETRY_DELAY = timedelta(hours=1)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CounterSales:
+    """The counter of the shop `name`. `warehouse` is its setting `counter_warehouse`."""
+
+    name: str
+    warehouse: str
+    handler: CommandHandler
+    store: ShopStore
+    dry_run: bool
+
+    def book(self, outcome: Outcome, order: OrderSnapshot | None) -> Outcome:
+        """Book the order's movements since the connection. List those in doubt, and keep their units off sale."""
+        cursor = self.store.cursor(self.name) if order and order.counter_movements else None
+        if not (order and cursor):
+            return outcome
+        row = outcome.row
+        booked = []
+        unbooked = Counter[str]()
+        for movement in self._without_bundles(order.counter_movements, since=cursor.connected_at):
+            if movement.needs_count and row.order_id:  # the imported order gets a return instead
+                continue
+            cause = "sold at the counter" if movement.quantity < 0 else "restocked"
+            description = f"{abs(movement.quantity)} x {movement.sku} {cause}"
+            try:
+                is_new = self._adjust(movement, outcome.label)
+            except CommandRefused as refusal:
+                problem = f"has {description}, but {refusal.reason}"
+                row = replace(row, problem=f"Order {outcome.label} of the shop {self.name} {problem}")
+                outcome = replace(outcome, action="problem", detail=problem, delay=RETRY_DELAY)
+                unbooked[movement.sku] -= movement.quantity
+                continue
+            if is_new:
+                booked.append(description)
+            if is_new and self.dry_run:
+                unbooked[movement.sku] -= movement.quantity
+        if booked and outcome.action in {None, "skip"}:
+            outcome = replace(outcome, action="stock", detail=", ".join(booked))
+        return replace(outcome, row=replace(row, uncounted=dict(Counter(row.uncounted) + +unbooked)))
+
+    def _without_bundles(self, movements: Sequence[CounterMovement], *, since: datetime) -> list[CounterMovement]:
+        """Return the movements from `since` on, with each bundle replaced by its components."""
+        recent = [movement for movement in movements if movement.sku and movement.at >= since]
+        recipes = self.handler.store.bundles.recipes({encode_id(movement.sku) for movement in recent})
+        parts = []
+        for movement in recent:
+            sku = encode_id(movement.sku)
+            for part in recipes.get(sku) or (Component(sku=sku, quantity=1),):
+                quantity = movement.quantity * part.quantity
+                parts.append(movement._replace(sku=decode_id(part.sku), quantity=quantity))
+        return parts
+
+    def _adjust(self, movement: CounterMovement, order_id: str) -> bool:
+        """Book a movement, and return whether that changed the stock. Raises `CommandRefused` if it is in doubt.
+
+        A warehouse that first had the SKU after the movement is left alone, because its opening stock covers that.
+        """
+        actor = f"shop:{self.name}"
+        reason = f"order {order_id} in the shop"
+        commands = [
+            _AdjustForCounter(warehouse, movement.sku, movement.quantity, reason=reason, movement=movement)
+            for warehouse in self.handler.warehouses
+        ]
+        if any(self.handler.stock_handler(actor=actor, key="", dry_run=True).booked(commands)):
+            return False
+        allowed = {command.stream(): command for command in commands if self.warehouse in {"", command.warehouse}}
+        if not allowed:
+            raise CommandRefused("the shop's setting counter_warehouse names no warehouse")
+        stocked = self.handler.store.stock.moved_by(allowed, movement.at)
+        if len(stocked) > 1:
+            raise CommandRefused("several warehouses have the SKU. Set the shop's counter_warehouse")
+        if not stocked:
+            return False
+        return self.handler.execute(allowed[stocked[0]], actor=actor, dry_run=self.dry_run).status is Status.APPLIED
+
+
+@dataclass(frozen=True, kw_only=True)
+class _AdjustForCounter(AdjustStock):
+    """An adjustment with the time of its movement, so that a count which is entered late treats it correctly."""
+
+    movement: CounterMovement
+
+    def idempotency_key(self, _key: str) -> str:
+        return f"counter-{self.movement.id}"
+
+    @classmethod
+    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+        """Change nothing if a later count covers the movement, and refuse if a later manual adjustment may."""
+        [command] = commands
+        stream = command.stream()
+        at = min(command.movement.at, context.now)
+        stock = context.stock[stream]
+        events = [row.event for row in context.store.read(context.store.stock.versions_before({stream: at}))]
+        if any(isinstance(event, stocks.StockCounted) and event.counted_at >= at for event in events):
+            return [StockPlan()]
+        if command.movement.needs_count:
+            raise CommandRefused("the order was never imported. Record a stock count of the SKU")
+        for event in events:
+            if isinstance(event, stocks.StockAdjusted) and event.quantity * command.quantity > 0:
+                is_manual = event.reason != count_stock.REASON and not event.by.startswith("shop:")
+                if is_manual:
+                    raise CommandRefused("a later adjustment may already cover it. Record a stock count of the SKU")
+        if stock.on_hand + command.quantity < 0:
+            raise CommandRefused(f"only {stock.on_hand} were on hand. Record a stock count of the SKU")
+        adjust = stocks.Adjust(quantity=command.quantity, reason=command.reason, by=context.actor, at=at)
+        based_on = {stream: context.stock.version(stream)}
+        return [StockPlan([(stream, adjust)], based_on=based_on, counted_parcels=set(stock.allocations))]
