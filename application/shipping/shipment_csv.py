@@ -83,4 +83,6 @@ def _tracking(text: str, location: str) -> str:
         )
     # Exports write ="007" or '007 to keep a spreadsheet from reading a number.
     text = text[2:-1] if text.startswith('="') and text.endswith('"') else text.removeprefix("'")
-    return " ".join(text.split())
+    text = " ".join(text.split())
+    has_thousands_separators = re.fullmatch(r"[0-9]{1,3}( [0-9]{3}){4,}", text)
+    return text.replace(" ", "") if has_thousands_separators else text

@@ -85,7 +85,8 @@ class CountFile:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
                     self.warnings.append(f"{record.location}: skipped, because {subject} {reason}")
                     continue
-                units = files.parse_units(quantity.removeprefix("'"), "the quantity", record.location, signed=True)
+                name = f"the column {place[:40]!r}" if layout.has_location_columns else "the quantity"
+                units = files.parse_units(quantity.removeprefix("'"), name, record.location, signed=True)
                 yield StockRow(record.location, place, files.parse_id(sku, "sku", record.location), units, {})
 
     def _select(self, rows: Sequence[StockRow]) -> list[StockRow]:

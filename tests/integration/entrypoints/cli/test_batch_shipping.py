@@ -61,6 +61,12 @@ def test_a_shipstation_export_ships_its_parcels_but_not_its_voided_labels(shop, 
     assert not voided.has_left()
 
 
+def test_a_tracking_number_loses_only_the_spaces_that_a_spreadsheet_adds(tmp_path):
+    (tmp_path / "f.csv").write_text("order;tracking\nA;9 400 100 000 000 000 000 001\nB;9400 1000 0000 02\n")
+    shipments, _ = read_shipments(tmp_path / "f.csv")
+    assert [shipment.tracking for shipment in shipments] == ["9400100000000000000001", "9400 1000 0000 02"]
+
+
 @pytest.mark.parametrize("carrier", ["Česká pošta", "Colis Prive\u0301", "ヤマト運輸", "ไปรษณีย์ไทย", "Нова пошта"])
 def test_a_carrier_may_have_letters_of_any_script(carrier):
     assert ShipParcel("o1", carrier=carrier).carrier == carrier
