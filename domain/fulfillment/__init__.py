@@ -1,159 +1,82 @@
 """The fulfillment aggregate (one parcel): read its events, its state, then its commands."""
 
-from orderwright.domain.fulfillment.commands import (
-    DECIDER,
-    Create,
-    FulfillmentCommand,
-    Record,
-    RecordDelivered,
-    RecordHandOver,
-    RecordHandOverRefused,
-    RecordLabel,
-    RecordLabelRefund,
-    RecordLabelRefused,
-    RecordLabelVoided,
-    RecordNotDone,
-    RecordUndelivered,
-    ReportShortPick,
-    SetDetails,
-    StandDown,
-    StartHandOver,
-    StartLabel,
-    StartLabelRefund,
-    TakeOut,
-    decide,
-)
-from orderwright.domain.fulfillment.events import (
-    CallNotDone,
-    CheckCause,
-    CheckRequested,
-    ContentsConfirmed,
-    Delivered,
-    DeliveryWithdrawn,
-    Fate,
-    FulfillmentCreated,
-    FulfillmentEvent,
-    HandedOver,
-    HandOverRefused,
-    HandOverStarted,
-    LabelFailed,
-    LabelOutdated,
-    LabelPurchased,
-    LabelRefunded,
-    LabelRefundFailed,
-    LabelRefundStarted,
-    LabelStarted,
-    LabelVoided,
-    ParcelDetailsSet,
-    ParcelPacked,
-    ParcelUnpacked,
-    PickAccepted,
-    PickRefused,
-    PickStarted,
-    PickWithdrawn,
-    ReadyForPickup,
-    Sender,
-    SentAnyway,
-    ShipmentAccepted,
-    ShortPicked,
-    StandDownRefused,
-    StandDownStarted,
-    StoodDown,
-    TrackingCorrected,
-    TrackingNamed,
-    Undelivered,
-    UnitsAdded,
-    UnitsRenumbered,
-    UnitsRestored,
-    UnitsSplitOff,
-    UnitsTakenOut,
-)
-from orderwright.domain.fulfillment.picking import (
-    RecordPick,
-    RecordStandDown,
-    ReportReady,
-    ReportShipped,
-    SplitOff,
-    StartPick,
-    StartStandDown,
-    WithdrawPick,
-)
-from orderwright.domain.fulfillment.state import Call, Fulfillment, evolve
+from types import ModuleType as _Module
 
-__all__ = [
-    "DECIDER",
-    "Call",
-    "CallNotDone",
-    "CheckCause",
-    "CheckRequested",
-    "ContentsConfirmed",
-    "Create",
-    "Delivered",
-    "DeliveryWithdrawn",
-    "Fate",
-    "Fulfillment",
-    "FulfillmentCommand",
-    "FulfillmentCreated",
-    "FulfillmentEvent",
-    "HandOverRefused",
-    "HandOverStarted",
-    "HandedOver",
-    "LabelFailed",
-    "LabelOutdated",
-    "LabelPurchased",
-    "LabelRefundFailed",
-    "LabelRefundStarted",
-    "LabelRefunded",
-    "LabelStarted",
-    "LabelVoided",
-    "ParcelDetailsSet",
-    "ParcelPacked",
-    "ParcelUnpacked",
-    "PickAccepted",
-    "PickRefused",
-    "PickStarted",
-    "PickWithdrawn",
-    "ReadyForPickup",
-    "Record",
-    "RecordDelivered",
-    "RecordHandOver",
-    "RecordHandOverRefused",
-    "RecordLabel",
-    "RecordLabelRefund",
-    "RecordLabelRefused",
-    "RecordLabelVoided",
-    "RecordNotDone",
-    "RecordPick",
-    "RecordStandDown",
-    "RecordUndelivered",
-    "ReportReady",
-    "ReportShipped",
-    "ReportShortPick",
-    "Sender",
-    "SentAnyway",
-    "SetDetails",
-    "ShipmentAccepted",
-    "ShortPicked",
-    "SplitOff",
-    "StandDown",
-    "StandDownRefused",
-    "StandDownStarted",
-    "StartHandOver",
-    "StartLabel",
-    "StartLabelRefund",
-    "StartPick",
-    "StartStandDown",
-    "StoodDown",
-    "TakeOut",
-    "TrackingCorrected",
-    "TrackingNamed",
-    "Undelivered",
-    "UnitsAdded",
-    "UnitsRenumbered",
-    "UnitsRestored",
-    "UnitsSplitOff",
-    "UnitsTakenOut",
-    "WithdrawPick",
-    "decide",
-    "evolve",
-]
+from orderwright.domain.fulfillment.commands import DECIDER as DECIDER
+from orderwright.domain.fulfillment.commands import Create as Create
+from orderwright.domain.fulfillment.commands import FulfillmentCommand as FulfillmentCommand
+from orderwright.domain.fulfillment.commands import Record as Record
+from orderwright.domain.fulfillment.commands import RecordDelivered as RecordDelivered
+from orderwright.domain.fulfillment.commands import RecordHandOver as RecordHandOver
+from orderwright.domain.fulfillment.commands import RecordHandOverRefused as RecordHandOverRefused
+from orderwright.domain.fulfillment.commands import RecordLabel as RecordLabel
+from orderwright.domain.fulfillment.commands import RecordLabelRefund as RecordLabelRefund
+from orderwright.domain.fulfillment.commands import RecordLabelRefused as RecordLabelRefused
+from orderwright.domain.fulfillment.commands import RecordLabelVoided as RecordLabelVoided
+from orderwright.domain.fulfillment.commands import RecordNotDone as RecordNotDone
+from orderwright.domain.fulfillment.commands import RecordUndelivered as RecordUndelivered
+from orderwright.domain.fulfillment.commands import ReportShortPick as ReportShortPick
+from orderwright.domain.fulfillment.commands import SetDetails as SetDetails
+from orderwright.domain.fulfillment.commands import StandDown as StandDown
+from orderwright.domain.fulfillment.commands import StartHandOver as StartHandOver
+from orderwright.domain.fulfillment.commands import StartLabel as StartLabel
+from orderwright.domain.fulfillment.commands import StartLabelRefund as StartLabelRefund
+from orderwright.domain.fulfillment.commands import TakeOut as TakeOut
+from orderwright.domain.fulfillment.commands import decide as decide
+from orderwright.domain.fulfillment.events import CallNotDone as CallNotDone
+from orderwright.domain.fulfillment.events import CheckCause as CheckCause
+from orderwright.domain.fulfillment.events import CheckRequested as CheckRequested
+from orderwright.domain.fulfillment.events import ContentsConfirmed as ContentsConfirmed
+from orderwright.domain.fulfillment.events import Delivered as Delivered
+from orderwright.domain.fulfillment.events import DeliveryWithdrawn as DeliveryWithdrawn
+from orderwright.domain.fulfillment.events import Fate as Fate
+from orderwright.domain.fulfillment.events import FulfillmentCreated as FulfillmentCreated
+from orderwright.domain.fulfillment.events import FulfillmentEvent as FulfillmentEvent
+from orderwright.domain.fulfillment.events import HandedOver as HandedOver
+from orderwright.domain.fulfillment.events import HandOverRefused as HandOverRefused
+from orderwright.domain.fulfillment.events import HandOverStarted as HandOverStarted
+from orderwright.domain.fulfillment.events import LabelFailed as LabelFailed
+from orderwright.domain.fulfillment.events import LabelOutdated as LabelOutdated
+from orderwright.domain.fulfillment.events import LabelPurchased as LabelPurchased
+from orderwright.domain.fulfillment.events import LabelRefunded as LabelRefunded
+from orderwright.domain.fulfillment.events import LabelRefundFailed as LabelRefundFailed
+from orderwright.domain.fulfillment.events import LabelRefundStarted as LabelRefundStarted
+from orderwright.domain.fulfillment.events import LabelStarted as LabelStarted
+from orderwright.domain.fulfillment.events import LabelVoided as LabelVoided
+from orderwright.domain.fulfillment.events import ParcelDetailsSet as ParcelDetailsSet
+from orderwright.domain.fulfillment.events import ParcelPacked as ParcelPacked
+from orderwright.domain.fulfillment.events import ParcelUnpacked as ParcelUnpacked
+from orderwright.domain.fulfillment.events import PickAccepted as PickAccepted
+from orderwright.domain.fulfillment.events import PickRefused as PickRefused
+from orderwright.domain.fulfillment.events import PickStarted as PickStarted
+from orderwright.domain.fulfillment.events import PickWithdrawn as PickWithdrawn
+from orderwright.domain.fulfillment.events import ReadyForPickup as ReadyForPickup
+from orderwright.domain.fulfillment.events import Sender as Sender
+from orderwright.domain.fulfillment.events import SentAnyway as SentAnyway
+from orderwright.domain.fulfillment.events import ShipmentAccepted as ShipmentAccepted
+from orderwright.domain.fulfillment.events import ShortPicked as ShortPicked
+from orderwright.domain.fulfillment.events import StandDownRefused as StandDownRefused
+from orderwright.domain.fulfillment.events import StandDownStarted as StandDownStarted
+from orderwright.domain.fulfillment.events import StoodDown as StoodDown
+from orderwright.domain.fulfillment.events import TrackingCorrected as TrackingCorrected
+from orderwright.domain.fulfillment.events import TrackingNamed as TrackingNamed
+from orderwright.domain.fulfillment.events import Undelivered as Undelivered
+from orderwright.domain.fulfillment.events import UnitsAdded as UnitsAdded
+from orderwright.domain.fulfillment.events import UnitsRenumbered as UnitsRenumbered
+from orderwright.domain.fulfillment.events import UnitsRestored as UnitsRestored
+from orderwright.domain.fulfillment.events import UnitsSplitOff as UnitsSplitOff
+from orderwright.domain.fulfillment.events import UnitsTakenOut as UnitsTakenOut
+from orderwright.domain.fulfillment.picking import RecordPick as RecordPick
+from orderwright.domain.fulfillment.picking import RecordStandDown as RecordStandDown
+from orderwright.domain.fulfillment.picking import ReportReady as ReportReady
+from orderwright.domain.fulfillment.picking import ReportShipped as ReportShipped
+from orderwright.domain.fulfillment.picking import SplitOff as SplitOff
+from orderwright.domain.fulfillment.picking import StartPick as StartPick
+from orderwright.domain.fulfillment.picking import StartStandDown as StartStandDown
+from orderwright.domain.fulfillment.picking import WithdrawPick as WithdrawPick
+from orderwright.domain.fulfillment.state import Call as Call
+from orderwright.domain.fulfillment.state import Fulfillment as Fulfillment
+from orderwright.domain.fulfillment.state import evolve as evolve
+
+# A star import must not bind the submodules, whose names could shadow the importer's own.
+__all__ = [name for name, value in vars().items() if not (name.startswith("_") or isinstance(value, _Module))]

@@ -1,148 +1,78 @@
 """The payment aggregate: read its events, its state, then its commands."""
 
-from orderwright.domain.payment.commands import (
-    DECIDER,
-    AskAgain,
-    PaymentCommand,
-    RecordAuthorized,
-    RecordCaptured,
-    RecordCaptureRefused,
-    RecordDeclined,
-    RecordDispute,
-    RecordExpiring,
-    RecordNotDone,
-    RecordUnknown,
-    RecordVoided,
-    RecordVoidRefused,
-    RequestSync,
-    SettleParcel,
-    StartAuthorization,
-    StartCapture,
-    StartVoid,
-    decide,
-)
-from orderwright.domain.payment.events import (
-    AuthorizationDeclined,
-    AuthorizationExpiring,
-    AuthorizationStarted,
-    Authorized,
-    Captured,
-    CapturedExternally,
-    CaptureFailed,
-    CaptureStarted,
-    Disputed,
-    DisputeDecided,
-    ExternalRefundFailed,
-    FraudAlertClosed,
-    FraudAlertOpened,
-    Operation,
-    OperationNotDone,
-    OutcomeUnknown,
-    ParcelSettled,
-    ParcelShare,
-    PaymentEvent,
-    PaymentKeysReserved,
-    PaymentSynced,
-    PaymentSyncRequested,
-    RefundBounced,
-    Refunded,
-    RefundedExternally,
-    RefundEnd,
-    RefundPending,
-    RefundPromised,
-    RefundReason,
-    RefundRefused,
-    RefundSettled,
-    RefundStarted,
-    ReservedKey,
-    Settlement,
-    UnusedPayment,
-    Voided,
-    VoidedExternally,
-    VoidFailed,
-    VoidStarted,
-)
-from orderwright.domain.payment.refund import (
-    PromiseRefund,
-    RecordBounced,
-    RecordRefunded,
-    RecordRefundPending,
-    RecordRefundRefused,
-    SettleRefund,
-    StartRefund,
-)
-from orderwright.domain.payment.state import OpenOperation, Payment, Receipt, Refund, Share, evolve
+from types import ModuleType as _Module
 
-__all__ = [
-    "DECIDER",
-    "AskAgain",
-    "AuthorizationDeclined",
-    "AuthorizationExpiring",
-    "AuthorizationStarted",
-    "Authorized",
-    "CaptureFailed",
-    "CaptureStarted",
-    "Captured",
-    "CapturedExternally",
-    "DisputeDecided",
-    "Disputed",
-    "ExternalRefundFailed",
-    "FraudAlertClosed",
-    "FraudAlertOpened",
-    "OpenOperation",
-    "Operation",
-    "OperationNotDone",
-    "OutcomeUnknown",
-    "ParcelSettled",
-    "ParcelShare",
-    "Payment",
-    "PaymentCommand",
-    "PaymentEvent",
-    "PaymentKeysReserved",
-    "PaymentSyncRequested",
-    "PaymentSynced",
-    "PromiseRefund",
-    "Receipt",
-    "RecordAuthorized",
-    "RecordBounced",
-    "RecordCaptureRefused",
-    "RecordCaptured",
-    "RecordDeclined",
-    "RecordDispute",
-    "RecordExpiring",
-    "RecordNotDone",
-    "RecordRefundPending",
-    "RecordRefundRefused",
-    "RecordRefunded",
-    "RecordUnknown",
-    "RecordVoidRefused",
-    "RecordVoided",
-    "Refund",
-    "RefundBounced",
-    "RefundEnd",
-    "RefundPending",
-    "RefundPromised",
-    "RefundReason",
-    "RefundRefused",
-    "RefundSettled",
-    "RefundStarted",
-    "Refunded",
-    "RefundedExternally",
-    "RequestSync",
-    "ReservedKey",
-    "SettleParcel",
-    "SettleRefund",
-    "Settlement",
-    "Share",
-    "StartAuthorization",
-    "StartCapture",
-    "StartRefund",
-    "StartVoid",
-    "UnusedPayment",
-    "VoidFailed",
-    "VoidStarted",
-    "Voided",
-    "VoidedExternally",
-    "decide",
-    "evolve",
-]
+from orderwright.domain.payment.commands import DECIDER as DECIDER
+from orderwright.domain.payment.commands import AskAgain as AskAgain
+from orderwright.domain.payment.commands import PaymentCommand as PaymentCommand
+from orderwright.domain.payment.commands import RecordAuthorized as RecordAuthorized
+from orderwright.domain.payment.commands import RecordCaptured as RecordCaptured
+from orderwright.domain.payment.commands import RecordCaptureRefused as RecordCaptureRefused
+from orderwright.domain.payment.commands import RecordDeclined as RecordDeclined
+from orderwright.domain.payment.commands import RecordDispute as RecordDispute
+from orderwright.domain.payment.commands import RecordExpiring as RecordExpiring
+from orderwright.domain.payment.commands import RecordNotDone as RecordNotDone
+from orderwright.domain.payment.commands import RecordUnknown as RecordUnknown
+from orderwright.domain.payment.commands import RecordVoided as RecordVoided
+from orderwright.domain.payment.commands import RecordVoidRefused as RecordVoidRefused
+from orderwright.domain.payment.commands import RequestSync as RequestSync
+from orderwright.domain.payment.commands import SettleParcel as SettleParcel
+from orderwright.domain.payment.commands import StartAuthorization as StartAuthorization
+from orderwright.domain.payment.commands import StartCapture as StartCapture
+from orderwright.domain.payment.commands import StartVoid as StartVoid
+from orderwright.domain.payment.commands import decide as decide
+from orderwright.domain.payment.events import AuthorizationDeclined as AuthorizationDeclined
+from orderwright.domain.payment.events import AuthorizationExpiring as AuthorizationExpiring
+from orderwright.domain.payment.events import AuthorizationStarted as AuthorizationStarted
+from orderwright.domain.payment.events import Authorized as Authorized
+from orderwright.domain.payment.events import Captured as Captured
+from orderwright.domain.payment.events import CapturedExternally as CapturedExternally
+from orderwright.domain.payment.events import CaptureFailed as CaptureFailed
+from orderwright.domain.payment.events import CaptureStarted as CaptureStarted
+from orderwright.domain.payment.events import Disputed as Disputed
+from orderwright.domain.payment.events import DisputeDecided as DisputeDecided
+from orderwright.domain.payment.events import ExternalRefundFailed as ExternalRefundFailed
+from orderwright.domain.payment.events import FraudAlertClosed as FraudAlertClosed
+from orderwright.domain.payment.events import FraudAlertOpened as FraudAlertOpened
+from orderwright.domain.payment.events import Operation as Operation
+from orderwright.domain.payment.events import OperationNotDone as OperationNotDone
+from orderwright.domain.payment.events import OutcomeUnknown as OutcomeUnknown
+from orderwright.domain.payment.events import ParcelSettled as ParcelSettled
+from orderwright.domain.payment.events import ParcelShare as ParcelShare
+from orderwright.domain.payment.events import PaymentEvent as PaymentEvent
+from orderwright.domain.payment.events import PaymentKeysReserved as PaymentKeysReserved
+from orderwright.domain.payment.events import PaymentSynced as PaymentSynced
+from orderwright.domain.payment.events import PaymentSyncRequested as PaymentSyncRequested
+from orderwright.domain.payment.events import RefundBounced as RefundBounced
+from orderwright.domain.payment.events import Refunded as Refunded
+from orderwright.domain.payment.events import RefundedExternally as RefundedExternally
+from orderwright.domain.payment.events import RefundEnd as RefundEnd
+from orderwright.domain.payment.events import RefundPending as RefundPending
+from orderwright.domain.payment.events import RefundPromised as RefundPromised
+from orderwright.domain.payment.events import RefundReason as RefundReason
+from orderwright.domain.payment.events import RefundRefused as RefundRefused
+from orderwright.domain.payment.events import RefundSettled as RefundSettled
+from orderwright.domain.payment.events import RefundStarted as RefundStarted
+from orderwright.domain.payment.events import ReservedKey as ReservedKey
+from orderwright.domain.payment.events import Settlement as Settlement
+from orderwright.domain.payment.events import UnusedPayment as UnusedPayment
+from orderwright.domain.payment.events import Voided as Voided
+from orderwright.domain.payment.events import VoidedExternally as VoidedExternally
+from orderwright.domain.payment.events import VoidFailed as VoidFailed
+from orderwright.domain.payment.events import VoidStarted as VoidStarted
+from orderwright.domain.payment.refund import PromiseRefund as PromiseRefund
+from orderwright.domain.payment.refund import RecordBounced as RecordBounced
+from orderwright.domain.payment.refund import RecordRefunded as RecordRefunded
+from orderwright.domain.payment.refund import RecordRefundPending as RecordRefundPending
+from orderwright.domain.payment.refund import RecordRefundRefused as RecordRefundRefused
+from orderwright.domain.payment.refund import SettleRefund as SettleRefund
+from orderwright.domain.payment.refund import StartRefund as StartRefund
+from orderwright.domain.payment.state import OpenOperation as OpenOperation
+from orderwright.domain.payment.state import Payment as Payment
+from orderwright.domain.payment.state import Receipt as Receipt
+from orderwright.domain.payment.state import Refund as Refund
+from orderwright.domain.payment.state import Share as Share
+from orderwright.domain.payment.state import evolve as evolve
+
+# A star import must not bind the submodules, whose names could shadow the importer's own.
+__all__ = [name for name, value in vars().items() if not (name.startswith("_") or isinstance(value, _Module))]

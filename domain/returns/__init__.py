@@ -1,73 +1,35 @@
 """The returns aggregate (all returns of one order): read its events, its state, then its commands."""
 
-from orderwright.domain.returns.commands import (
-    DECIDER,
-    Open,
-    Receive,
-    RequestLabel,
-    ReturnCommand,
-    Review,
-    Settle,
-    decide,
-)
-from orderwright.domain.returns.events import (
-    ClaimOpened,
-    EarlierRefunds,
-    ParcelProblem,
-    ReplacementLinked,
-    Resolution,
-    ReturnApproved,
-    ReturnCancelled,
-    ReturnCredited,
-    ReturnEvent,
-    ReturnReason,
-    ReturnReceived,
-    ReturnRejected,
-    ReturnRequested,
-    ReturnSettled,
-)
-from orderwright.domain.returns.label import (
-    ReturnLabelCallNotDone,
-    ReturnLabelCallStarted,
-    ReturnLabelFailed,
-    ReturnLabelPurchased,
-    ReturnLabelRefunded,
-    ReturnLabelRequested,
-)
-from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
-
-__all__ = [
-    "DECIDER",
-    "ClaimOpened",
-    "EarlierRefunds",
-    "Open",
-    "ParcelProblem",
-    "Receive",
-    "ReplacementLinked",
-    "RequestLabel",
-    "Resolution",
-    "Return",
-    "ReturnApproved",
-    "ReturnCancelled",
-    "ReturnCommand",
-    "ReturnCredited",
-    "ReturnEvent",
-    "ReturnLabelCallNotDone",
-    "ReturnLabelCallStarted",
-    "ReturnLabelFailed",
-    "ReturnLabelPurchased",
-    "ReturnLabelRefunded",
-    "ReturnLabelRequested",
-    "ReturnReason",
-    "ReturnReceived",
-    "ReturnRejected",
-    "ReturnRequested",
-    "ReturnSettled",
-    "ReturnStatus",
-    "Returns",
-    "Review",
-    "Settle",
-    "decide",
-    "evolve",
-    "status_after",
-]
+from orderwright.domain.returns.commands import DECIDER as DECIDER
+from orderwright.domain.returns.commands import Open as Open
+from orderwright.domain.returns.commands import Receive as Receive
+from orderwright.domain.returns.commands import RequestLabel as RequestLabel
+from orderwright.domain.returns.commands import ReturnCommand as ReturnCommand
+from orderwright.domain.returns.commands import Review as Review
+from orderwright.domain.returns.commands import Settle as Settle
+from orderwright.domain.returns.commands import decide as decide
+from orderwright.domain.returns.events import ClaimOpened as ClaimOpened
+from orderwright.domain.returns.events import EarlierRefunds as EarlierRefunds
+from orderwright.domain.returns.events import ParcelProblem as ParcelProblem
+from orderwright.domain.returns.events import ReplacementLinked as ReplacementLinked
+from orderwright.domain.returns.events import Resolution as Resolution
+from orderwright.domain.returns.events import ReturnApproved as ReturnApproved
+from orderwright.domain.returns.events import ReturnCancelled as ReturnCancelled
+from orderwright.domain.returns.events import ReturnCredited as ReturnCredited
+from orderwright.domain.returns.events import ReturnEvent as ReturnEvent
+from orderwright.domain.returns.events import ReturnReason as ReturnReason
+from orderwright.domain.returns.events import ReturnReceived as ReturnReceived
+from orderwright.domain.returns.events import ReturnRejected as ReturnRejected
+from orderwright.domain.returns.events import ReturnRequested as ReturnRequested
+from orderwright.domain.returns.events import ReturnSettled as ReturnSettled
+from orderwright.domain.returns.label import ReturnLabelCallNotDone as ReturnLabelCallNotDone
+from orderwright.domain.returns.label import ReturnLabelCallStarted as ReturnLabelCallStarted
+from orderwright.domain.returns.label import ReturnLabelFailed as ReturnLabelFailed
+from orderwright.domain.returns.label import ReturnLabelPurchased as ReturnLabelPurchased
+from orderwright.domain.returns.label import ReturnLabelRefunded as ReturnLabelRefunded
+from orderwright.domain.returns.label import ReturnLabelRequested as ReturnLabelRequested
+from orderwright.domain.returns.state import Return as Return
+from orderwright.domain.returns.state import Returns as Returns
+from orderwright.domain.returns.state import ReturnStatus as ReturnStatus
+from orderwright.domain.returns.state import evolve as evolve
+from orderwright.domain.returns.state import status_after as status_after
