@@ -24,20 +24,9 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.payments.commands import (
-    ChangePaymentToken,
-    CollectPayment,
-    RecordRefundBounced,
-    RefundOrder,
-    WithdrawRefund,
-)
+from orderwright.application.payments import commands as payment_commands
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_stages import (
-    ORDER_STATUSES,
-    FulfillmentStatus,
-    OrderStatus,
-    PaymentStatus,
-)
+from orderwright.application.projections import order_stages
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.domain.errors import NotFound
@@ -45,7 +34,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.returns.eligibility import shipped_parcels
 from orderwright.domain.streams import order_id_of
 
-_STAGES = {status: stage for stage, status in ORDER_STATUSES.items()}
+_STAGES = {status: stage for stage, status in order_stages.ORDER_STATUSES.items()}
 
 CustomerId = Annotated[str, Meta(min_length=1, max_length=254, pattern=r"^[^\x00]+$")]
 Time = Annotated[datetime, Meta(tz=True)]
@@ -62,9 +51,9 @@ def list_orders(  # noqa: PLR0913 - one argument per filter
     context: Context,
     *,
     customer_id: CustomerId | None = None,
-    status: OrderStatus | None = None,
-    payment_status: PaymentStatus | None = None,
-    fulfillment_status: FulfillmentStatus | None = None,
+    status: order_stages.OrderStatus | None = None,
+    payment_status: order_stages.PaymentStatus | None = None,
+    fulfillment_status: order_stages.FulfillmentStatus | None = None,
     sku: Id | None = None,
     placed_from: Time | None = None,
     placed_before: Time | None = None,
@@ -130,11 +119,11 @@ COMMANDS = (
     command_operation(ChangeAddress, "/orders/{order_id}/change-address", Scope.ORDERS),
     command_operation(FlagShopChange, "/orders/{order_id}/flag-shop-change", Scope.ORDERS),
     command_operation(DismissItem, "/orders/{order_id}/dismiss-item", Scope.ORDERS),
-    command_operation(RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
-    command_operation(WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
-    command_operation(RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
-    command_operation(ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
-    command_operation(CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
+    command_operation(payment_commands.RefundOrder, "/orders/{order_id}/refund", Scope.PAYMENTS),
+    command_operation(payment_commands.WithdrawRefund, "/orders/{order_id}/withdraw-refund", Scope.PAYMENTS),
+    command_operation(payment_commands.RecordRefundBounced, "/orders/{order_id}/record-refund-bounced", Scope.PAYMENTS),
+    command_operation(payment_commands.ChangePaymentToken, "/orders/{order_id}/change-payment-token", Scope.PAYMENTS),
+    command_operation(payment_commands.CollectPayment, "/orders/{order_id}/collect-payment", Scope.PAYMENTS),
     command_operation(SettleMoneyOwed, "/orders/{order_id}/settle-money-owed", Scope.PAYMENTS),
     command_operation(EditOrder, "/orders/{order_id}/edit", Scope.ORDERS),
 )

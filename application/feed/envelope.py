@@ -12,16 +12,10 @@ from msgspec import Struct, to_builtins
 from msgspec.structs import fields, replace
 
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.domain import streams
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldPlaced, OrderPlaced
 from orderwright.domain.personal import Note, Sealed
-from orderwright.domain.streams import (
-    is_stock_stream,
-    order_id_of,
-    parse_stream,
-    split_fulfillment_id,
-    warehouse_and_sku,
-)
 
 REDACTED = "[redacted]"
 
@@ -63,13 +57,13 @@ class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
 
 def public_envelope(position: int, stream: str, event: E, recorded_at: datetime) -> Envelope[E]:
     """Build the public form of a stored event."""
-    order_id, parcel = order_id_of(stream) or "", parse_stream(stream)[2]
+    order_id, parcel = streams.order_id_of(stream) or "", streams.parse_stream(stream)[2]
     warehouse = sku = None
-    if is_stock_stream(stream):
-        warehouse, sku = map(decode_id, warehouse_and_sku(stream))
+    if streams.is_stock_stream(stream):
+        warehouse, sku = map(decode_id, streams.warehouse_and_sku(stream))
         order_id = getattr(event, "order_id", "")
     if not parcel and (fulfillment := getattr(event, "fulfillment_id", "")):
-        owner, parcel = split_fulfillment_id(fulfillment)
+        owner, parcel = streams.split_fulfillment_id(fulfillment)
         order_id = order_id or owner
     public_id = decode_id(order_id) or None
     return Envelope(position, recorded_at, public_event(event), public_id, parcel or None, warehouse, sku)

@@ -6,13 +6,7 @@ from dataclasses import dataclass
 from orderwright.application.orders.order_search import Matches, search_orders
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.health_queries import Stall
-from orderwright.application.projections.query_interface import (
-    ListedOrder,
-    OrderFilter,
-    ReadModelRouter,
-    ReadModels,
-    Total,
-)
+from orderwright.application.projections import query_interface
 from orderwright.domain.id_encoding import decode_id
 
 PAGE = 500
@@ -26,20 +20,20 @@ class OrderListQuery:
     store from `search_keys` raises an error.
     """
 
-    models: ReadModelRouter
+    models: query_interface.ReadModelRouter
     keys: Callable[[], KeyStore]
     search_keys: Callable[[], KeyStore]
     stall: Callable[[], Stall | None]
 
     def find(
         self,
-        criteria: OrderFilter,
+        criteria: query_interface.OrderFilter,
         *,
         limit: int = 50,
         before: int | None = None,
         at_least: int = 0,
         personal_data: bool = False,
-    ) -> Iterator[ListedOrder]:
+    ) -> Iterator[query_interface.ListedOrder]:
         """Yield matching orders, newest first.
 
         `before` is a cursor: the `placed_position` of the last order seen. `at_least` is an event position that the
@@ -47,7 +41,7 @@ class OrderListQuery:
         """
         stalled = self.stall() is not None
 
-        def next_page(models: ReadModels) -> list[ListedOrder]:
+        def next_page(models: query_interface.ReadModels) -> list[query_interface.ListedOrder]:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
         needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
@@ -81,5 +75,5 @@ class OrderListQuery:
         """Return the number of orders in each stage."""
         return self.models.on_primary().counts()
 
-    def totals(self) -> list[Total]:
+    def totals(self) -> list[query_interface.Total]:
         return self.models.on_primary().totals()

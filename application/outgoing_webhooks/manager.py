@@ -7,15 +7,8 @@ from datetime import timedelta
 from orderwright.application.outgoing_webhooks.event_types import validate_patterns
 from orderwright.application.outgoing_webhooks.message_builder import build_test_message
 from orderwright.application.outgoing_webhooks.signing import create_secret, decrypt_secrets, send_signed
+from orderwright.application.ports import outgoing_webhooks
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.outgoing_webhooks import (
-    Delivery,
-    Endpoint,
-    EndpointStatus,
-    OutgoingWebhookStore,
-    Response,
-    WebhookClient,
-)
 from orderwright.domain.errors import CommandRefused
 
 MAX_ENDPOINTS = 20
@@ -29,7 +22,10 @@ class WebhookManager:
     """
 
     def __init__(
-        self, store: OutgoingWebhookStore, keys: Callable[[], KeyStore], open_client: Callable[[str], WebhookClient]
+        self,
+        store: outgoing_webhooks.OutgoingWebhookStore,
+        keys: Callable[[], KeyStore],
+        open_client: Callable[[str], outgoing_webhooks.WebhookClient],
     ) -> None:
         self._store = store
         self._keys = keys
@@ -70,7 +66,7 @@ class WebhookManager:
         self._store.rotate_secret(self._get(endpoint_id).id, encrypted, overlap, actor)
         return secret
 
-    def send_test(self, endpoint_id: int) -> Response:
+    def send_test(self, endpoint_id: int) -> outgoing_webhooks.Response:
         """Send a test event from this process, once, without storing it."""
         endpoint = self._get(endpoint_id)
         with closing(self._open_client(endpoint.url)) as client:
@@ -80,13 +76,13 @@ class WebhookManager:
         """Queue deliveries again, with their original webhook IDs and bodies."""
         self._store.resend(delivery_ids, actor)
 
-    def statuses(self) -> Sequence[EndpointStatus]:
+    def statuses(self) -> Sequence[outgoing_webhooks.EndpointStatus]:
         """Return all endpoints with their progress."""
         return self._store.statuses()
 
     def deliveries(
         self, endpoint_id: int | None = None, *, state: str | None = None, order_id: str | None = None, limit: int = 100
-    ) -> Sequence[Delivery]:
+    ) -> Sequence[outgoing_webhooks.Delivery]:
         """Return matching deliveries, newest first. `order_id` is the ID as submitted."""
         if endpoint_id is not None:
             self._get(endpoint_id)
@@ -99,7 +95,7 @@ class WebhookManager:
         with closing(self._open_client(url)) as client:
             client.check_address()
 
-    def _get(self, endpoint_id: int) -> Endpoint:
+    def _get(self, endpoint_id: int) -> outgoing_webhooks.Endpoint:
         for endpoint in self._store.endpoints():
             if endpoint.id == endpoint_id:
                 return endpoint

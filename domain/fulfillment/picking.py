@@ -6,43 +6,36 @@ A warehouse can report the same shipment twice, or report that it shipped a parc
 from datetime import datetime
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.fulfillment import events
-from orderwright.domain.fulfillment.commands import (
-    Events,
-    FulfillmentCommand,
-    call_key,
-    require_changeable,
-    require_not_cancelled,
-)
+from orderwright.domain.fulfillment import commands, events
 from orderwright.domain.fulfillment.state import Fulfillment
 from orderwright.domain.values import Units, subtract_units
 
 
-class StartPick(FulfillmentCommand, frozen=True, kw_only=True):
+class StartPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record that the warehouse is about to be asked to ship the parcel by `due`. For `address`, see `StartLabel`."""
 
     due: datetime
     at: datetime
     address: int = 0
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.open or parcel.picking or parcel.handed_over:
             return []
-        require_not_cancelled(parcel)
+        commands.require_not_cancelled(parcel)
         ordinal = parcel.picks + 1
-        key = call_key(parcel, f"pick:{ordinal}")
+        key = commands.call_key(parcel, f"pick:{ordinal}")
         address = self.address if parcel.buys_label() else 0
         return [events.PickStarted(key=key, ordinal=ordinal, due=self.due, at=self.at, address=address)]
 
 
-class RecordPick(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record the warehouse's response to a pick request. `refused` is its error code if it rejected the request."""
 
     at: datetime
     reference: str = ""
     refused: str | None = None
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.open != "pick":
             return []
         if self.refused:
@@ -50,26 +43,26 @@ class RecordPick(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickAccepted(key=parcel.open_key, reference=self.reference, at=self.at)]
 
 
-class StartStandDown(FulfillmentCommand, frozen=True, kw_only=True):
+class StartStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record that the warehouse is about to be asked to cancel the pick."""
 
     at: datetime
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.open or not parcel.picking or parcel.leaving:
             return []
         ordinal = parcel.stand_downs + 1
-        key = call_key(parcel, f"stand-down:{ordinal}")
+        key = commands.call_key(parcel, f"stand-down:{ordinal}")
         return [events.StandDownStarted(key=key, ordinal=ordinal, at=self.at)]
 
 
-class RecordStandDown(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record the warehouse's response to a pick cancellation. `refused` is its error code if it was too late."""
 
     at: datetime
     refused: str | None = None
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.open != "stand_down":
             return []
         if self.refused:
@@ -77,45 +70,45 @@ class RecordStandDown(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
 
 
-class WithdrawPick(FulfillmentCommand, frozen=True, kw_only=True):
+class WithdrawPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record that the warehouse dropped the pick request because it cannot ship the parcel as requested."""
 
     at: datetime
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if not parcel.picking:
             return []
         return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
 
 
-class SplitOff(FulfillmentCommand, frozen=True, kw_only=True):
+class SplitOff(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Remove units from the parcel to ship them separately. At least one unit must remain."""
 
     units: tuple[Units, ...]
     at: datetime
 
-    def decide(self, parcel: Fulfillment) -> Events:
-        require_changeable(parcel)
+    def decide(self, parcel: Fulfillment) -> commands.Events:
+        commands.require_changeable(parcel)
         remaining = subtract_units(parcel.units, self.units)
         if not remaining:
             raise CommandRefused("a parcel needs at least one unit", field="units")
         return [events.UnitsSplitOff(units=self.units, at=self.at)]
 
 
-class ReportReady(FulfillmentCommand, frozen=True, kw_only=True):
+class ReportReady(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record that a parcel is ready for store pickup until `due`."""
 
     due: datetime
     by: str
     at: datetime
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.ready_for_pickup or parcel.handed_over:
             return []
         return [events.ReadyForPickup(due=self.due, by=self.by, at=self.at)]
 
 
-class ReportShipped(FulfillmentCommand, frozen=True, kw_only=True):
+class ReportShipped(commands.FulfillmentCommand, frozen=True, kw_only=True):
     """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label.
 
     `unplanned` are the units that left although the parcel was cancelled or they had been removed from it.
@@ -127,7 +120,7 @@ class ReportShipped(FulfillmentCommand, frozen=True, kw_only=True):
     at: datetime
     unplanned: tuple[Units, ...] = ()
 
-    def decide(self, parcel: Fulfillment) -> Events:
+    def decide(self, parcel: Fulfillment) -> commands.Events:
         known = parcel.as_shipped()
         tracking = self.tracking or known.tracking or ""
         recorded: list[events.FulfillmentEvent] = []
@@ -141,13 +134,13 @@ class ReportShipped(FulfillmentCommand, frozen=True, kw_only=True):
             recorded.append(sent)
         return recorded
 
-    def _hand_over(self, parcel: Fulfillment, tracking: str) -> Events:
+    def _hand_over(self, parcel: Fulfillment, tracking: str) -> commands.Events:
         """Record the planned shipment. Only a store pickup or a warehouse's own label needs no tracking number."""
         if parcel.open:
             raise CommandRefused(
                 "the parcel is waiting for the carrier or warehouse to respond; report the shipment again later"
             )
-        key = call_key(parcel, "shipped")
+        key = commands.call_key(parcel, "shipped")
         if not tracking:
             if parcel.is_pickup():
                 return [events.HandedOver(key=key, scan_id=events.COLLECTED, at=self.at), events.Delivered(at=self.at)]

@@ -11,20 +11,13 @@ from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.payment import events
-from orderwright.domain.payment.commands import (
-    OPERATION_PENDING,
-    WAITING_FOR_GATEWAY,
-    Events,
-    PaymentCommand,
-    pending_operation,
-)
+from orderwright.domain.payment import commands, events
 from orderwright.domain.payment.state import Payment, Share
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units
 
 
-class PromiseRefund(PaymentCommand, frozen=True, kw_only=True):
+class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     """Approve a refund of captured money. For the optional fields, see `RefundPromised`."""
 
     amount: Money
@@ -36,7 +29,7 @@ class PromiseRefund(PaymentCommand, frozen=True, kw_only=True):
     shipping: int = 0
     request_digest: str = events.NO_KEY
 
-    def decide(self, payment: Payment) -> Events:
+    def decide(self, payment: Payment) -> commands.Events:
         """Split the refund over the captures, newest first, because those stay refundable the longest."""
         remaining = self.amount.amount
         currency = self.amount.currency
@@ -77,20 +70,20 @@ class PromiseRefund(PaymentCommand, frozen=True, kw_only=True):
         return [approved]
 
 
-class StartRefund(PaymentCommand, frozen=True, kw_only=True):
+class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that part of a refund is about to be sent to the gateway. `ordinal` identifies that `Share`."""
 
     ordinal: int
     at: datetime
 
-    def decide(self, payment: Payment) -> Events:
+    def decide(self, payment: Payment) -> commands.Events:
         """Start the call. A share that failed after it was issued is not sent again until an operator retries it."""
         number, parcel, share = payment.share_of(self.ordinal)
-        operation = pending_operation(payment, "refund")
+        operation = commands.pending_operation(payment, "refund")
         if operation and operation.ordinal == self.ordinal:
             return []
         if payment.open:
-            raise CommandRefused(OPERATION_PENDING)
+            raise CommandRefused(commands.OPERATION_PENDING)
         if share.state == "bounced":
             key = refund_key(parcel, share)
             return [events.RefundRefused(key=key, number=number, fulfillment_id=parcel, code=share.code, at=self.at)]
@@ -100,15 +93,15 @@ class StartRefund(PaymentCommand, frozen=True, kw_only=True):
         return [events.RefundStarted(key=key, number=number, fulfillment_id=parcel, amount=share.amount, at=self.at)]
 
 
-class RecordRefunded(PaymentCommand, frozen=True, kw_only=True):
+class RecordRefunded(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record a successful refund."""
 
     reference: str
     amount: Money
     at: datetime
 
-    def decide(self, payment: Payment) -> Events:
-        operation = pending_operation(payment, "refund")
+    def decide(self, payment: Payment) -> commands.Events:
+        operation = commands.pending_operation(payment, "refund")
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
@@ -124,14 +117,14 @@ class RecordRefunded(PaymentCommand, frozen=True, kw_only=True):
         return [refunded]
 
 
-class RecordRefundPending(PaymentCommand, frozen=True, kw_only=True):
+class RecordRefundPending(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that the gateway accepted a refund and will pay it later."""
 
     reference: str
     at: datetime
 
-    def decide(self, payment: Payment) -> Events:
-        operation = pending_operation(payment, "refund")
+    def decide(self, payment: Payment) -> commands.Events:
+        operation = commands.pending_operation(payment, "refund")
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
@@ -141,14 +134,14 @@ class RecordRefundPending(PaymentCommand, frozen=True, kw_only=True):
         return [pending]
 
 
-class RecordRefundRefused(PaymentCommand, frozen=True, kw_only=True):
+class RecordRefundRefused(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that the gateway rejected a refund."""
 
     code: str
     at: datetime
 
-    def decide(self, payment: Payment) -> Events:
-        operation = pending_operation(payment, "refund")
+    def decide(self, payment: Payment) -> commands.Events:
+        operation = commands.pending_operation(payment, "refund")
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
@@ -157,14 +150,14 @@ class RecordRefundRefused(PaymentCommand, frozen=True, kw_only=True):
         ]
 
 
-class RecordBounced(PaymentCommand, frozen=True, kw_only=True):
+class RecordBounced(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that a refund failed after it was reported as successful. `reference` is the gateway's refund ID."""
 
     reference: str
     code: str
     at: datetime
 
-    def decide(self, payment: Payment) -> Events:
+    def decide(self, payment: Payment) -> commands.Events:
         for number, parcel, share in payment.shares():
             if not share.reference or share.reference != self.reference:
                 continue
@@ -178,7 +171,7 @@ class RecordBounced(PaymentCommand, frozen=True, kw_only=True):
         raise CommandRefused("the order has no refund with this reference", field="reference")
 
 
-class SettleRefund(PaymentCommand, frozen=True, kw_only=True):
+class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     """Mark a refund as paid elsewhere or withdrawn. Without `fulfillment_id`, this covers all its unpaid shares."""
 
     number: int
@@ -188,16 +181,16 @@ class SettleRefund(PaymentCommand, frozen=True, kw_only=True):
     at: datetime
     fulfillment_id: str | None = None
 
-    def decide(self, payment: Payment) -> Events:
+    def decide(self, payment: Payment) -> commands.Events:
         refund = payment.refunds.get(self.number)
         if refund is None:
             raise CommandRefused(
                 f"there is no refund {self.number} in this order; check the refund number", field="refund"
             )
-        operation = pending_operation(payment, "refund")
+        operation = commands.pending_operation(payment, "refund")
         ordinals = {share.ordinal for share in refund.shares.values()}
         if operation and operation.ordinal in ordinals:
-            raise CommandRefused(WAITING_FOR_GATEWAY)
+            raise CommandRefused(commands.WAITING_FOR_GATEWAY)
         owed_states = {share.state for share in refund.shares.values() if share.is_owed()}
         if owed_states == {"pending"}:
             raise CommandRefused(f"refund {self.number} is pending at the payment provider; wait for its result")

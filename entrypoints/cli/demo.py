@@ -8,17 +8,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
-from orderwright.entrypoints.cli.order_file_options import (
-    Encoding,
-    FromShop,
-    IncludeUnpaid,
-    MappingFile,
-    OrderFileOptions,
-    SkuFromName,
-)
 from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.submit_output import print_problems
@@ -48,11 +41,11 @@ def demo(  # noqa: PLR0913 - one argument per option
         Path | None,
         typer.Option(help="your own order file, to use instead of the samples", exists=True, dir_okay=False),
     ] = None,
-    shop: FromShop = None,
-    mapping: MappingFile = None,
-    encoding: Encoding = None,
-    sku_from_name: SkuFromName = False,
-    include_unpaid: IncludeUnpaid = False,
+    shop: order_file_options.FromShop = None,
+    mapping: order_file_options.MappingFile = None,
+    encoding: order_file_options.Encoding = None,
+    sku_from_name: order_file_options.SkuFromName = False,
+    include_unpaid: order_file_options.IncludeUnpaid = False,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=32)] = 3,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = SEED,
     rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
@@ -80,7 +73,9 @@ def demo(  # noqa: PLR0913 - one argument per option
         raise Usage("--from, --mapping, --encoding, --sku-from-name and --include-unpaid need --orders FILE")
     cli.log_quietly()
     user_orders = (
-        _read_orders(cli, orders, OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid))
+        _read_orders(
+            cli, orders, order_file_options.OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid)
+        )
         if orders
         else []
     )
@@ -105,7 +100,7 @@ def demo(  # noqa: PLR0913 - one argument per option
     return FAILED if summary.problems() else 0
 
 
-def _read_orders(cli: Cli, path: Path, options: OrderFileOptions) -> list[dict[str, Any]]:
+def _read_orders(cli: Cli, path: Path, options: order_file_options.OrderFileOptions) -> list[dict[str, Any]]:
     from orderwright.application.imports.preview import preview
     from orderwright.entrypoints.demo.custom_orders_demo import MAX_ORDERS
 

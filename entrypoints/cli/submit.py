@@ -11,18 +11,10 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO
 
 import typer
 
+from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.order_file_options import (
-    Encoding,
-    FromShop,
-    IdPrefix,
-    IncludeUnpaid,
-    MappingFile,
-    OrderFileOptions,
-    SkuFromName,
-)
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.submit_output import print_preview, print_report, submit_progress
 from orderwright.entrypoints.process_tuning import tune_gc
@@ -59,12 +51,12 @@ def submit(  # noqa: PLR0913 - one argument per option
     batch: Annotated[
         int, typer.Option(help="number of orders to store per database transaction", min=1, max=5000)
     ] = 500,
-    encoding: Encoding = None,
-    shop: FromShop = None,
-    mapping: MappingFile = None,
-    id_prefix: IdPrefix = "",
-    sku_from_name: SkuFromName = False,
-    include_unpaid: IncludeUnpaid = False,
+    encoding: order_file_options.Encoding = None,
+    shop: order_file_options.FromShop = None,
+    mapping: order_file_options.MappingFile = None,
+    id_prefix: order_file_options.IdPrefix = "",
+    sku_from_name: order_file_options.SkuFromName = False,
+    include_unpaid: order_file_options.IncludeUnpaid = False,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="validate the file and preview the parsed orders, without submitting them")
     ] = False,
@@ -77,7 +69,7 @@ def submit(  # noqa: PLR0913 - one argument per option
     from orderwright.application.intake.submit_file import SubmitSettings
     from orderwright.application.intake.submit_report import exit_code
 
-    options = OrderFileOptions(shop, mapping, encoding, id_prefix, sku_from_name, include_unpaid)
+    options = order_file_options.OrderFileOptions(shop, mapping, encoding, id_prefix, sku_from_name, include_unpaid)
     with _open_source(file) as source, ExitStack() as stack:
         tune_gc()
         path = Path(file) if file != "-" and _size(source) is not None else None

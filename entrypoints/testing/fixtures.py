@@ -7,13 +7,7 @@ from collections.abc import Iterator, Mapping
 import pytest
 
 from orderwright.application.settings.startup_settings import PREFIX, load
-from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.bootstrap.testing import (
-    REQUIRED_SETTINGS,
-    template_database,
-    temporary_database,
-    temporary_server,
-)
+from orderwright.entrypoints.bootstrap import Runtime, testing
 from orderwright.entrypoints.testing.pipeline import Pipeline
 
 
@@ -23,14 +17,14 @@ def orderwright_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str
     if url := os.environ.get("ORDERWRIGHT_TEST_DATABASE_URL"):
         yield url
     else:
-        with temporary_server(tmp_path_factory.mktemp("orderwright-postgres")) as dsn:
+        with testing.temporary_server(tmp_path_factory.mktemp("orderwright-postgres")) as dsn:
             yield dsn
 
 
 @pytest.fixture(scope="session")
 def orderwright_template(orderwright_server: str) -> Iterator[str]:
     """The name of the migrated database that each test copies."""
-    with template_database(orderwright_server) as name:
+    with testing.template_database(orderwright_server) as name:
         yield name
 
 
@@ -54,8 +48,8 @@ def orderwright_pipeline(
     for name in list(os.environ):
         if name.startswith(PREFIX) and not name.startswith(f"{PREFIX}TEST_"):
             monkeypatch.delenv(name)
-    with temporary_database(orderwright_server, orderwright_template) as url:
-        values = {**orderwright_settings, **REQUIRED_SETTINGS, "database_url": url, "data_dir": directory}
+    with testing.temporary_database(orderwright_server, orderwright_template) as url:
+        values = {**orderwright_settings, **testing.REQUIRED_SETTINGS, "database_url": url, "data_dir": directory}
         lines = [f"{name} = {_toml(value)}\n" for name, value in values.items() if value is not None]
         config.write_text("".join(lines), encoding="utf-8")
         monkeypatch.setenv(f"{PREFIX}CONFIG", str(config))

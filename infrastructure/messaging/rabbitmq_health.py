@@ -20,15 +20,10 @@ import amqp
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import BrokerUnavailable
+from orderwright.infrastructure.messaging import topology
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.tls import host_and_port
-from orderwright.infrastructure.messaging.topology import (
-    GROUP_SIZE,
-    queue_arguments,
-    valid_argument_sets,
-    with_group_size,
-)
 from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 PROBE_S = 10.0
@@ -91,7 +86,7 @@ def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
     if depth is None:
         return Finding(check=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
-    for arguments in valid_argument_sets(connection.settings, queue):
+    for arguments in topology.valid_argument_sets(connection.settings, queue):
         try:
             _declare_ignoring_group_size(connection, queue, arguments)
         except amqp.exceptions.PreconditionFailed as error:
@@ -121,10 +116,10 @@ def _declare_ignoring_group_size(connection: AmqpConnection, queue: str, argumen
         _declare(connection, queue, arguments)
     except amqp.exceptions.PreconditionFailed as error:
         match = ARGUMENT_MISMATCH.search(str(error))
-        if match is None or match[1] != GROUP_SIZE:
+        if match is None or match[1] != topology.GROUP_SIZE:
             raise
         size = re.search(r"\d+", match[3])
-        _declare(connection, queue, with_group_size(arguments, int(size[0]) if size else None))
+        _declare(connection, queue, topology.with_group_size(arguments, int(size[0]) if size else None))
 
 
 def _declare(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
@@ -140,7 +135,7 @@ def _check_dead_lettering(connection: AmqpConnection) -> Finding:
     queues = (probe, settings.dead_queue)
     try:
         for queue in queues:
-            _declare(connection, queue, queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
+            _declare(connection, queue, topology.queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
         arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
     except amqp.exceptions.AccessRefused:
         why = "skipped: the RabbitMQ user may not create queues"

@@ -12,13 +12,7 @@ from importlib.resources import files
 from typing import NamedTuple
 
 from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize
-from orderwright.infrastructure.postgres.database import (
-    Connection,
-    IncompleteSchema,
-    connect,
-    translate_errors,
-    with_timeout,
-)
+from orderwright.infrastructure.postgres import database
 from orderwright.infrastructure.postgres.queries import load
 
 OBJECTS_FILE = "objects.jsonl"
@@ -41,7 +35,9 @@ class DatabaseObject(NamedTuple):
 def verify(dsn: str) -> None:
     """Raise `IncompleteSchema`, with instructions, if there are defects. Call it when no migration is pending."""
     if found := defects(dsn):
-        raise IncompleteSchema("\n".join([f"the database schema is incomplete: {summarize(found)}.", *advise(found)]))
+        raise database.IncompleteSchema(
+            "\n".join([f"the database schema is incomplete: {summarize(found)}.", *advise(found)])
+        )
 
 
 def defects(dsn: str) -> list[SchemaDefect]:
@@ -49,14 +45,14 @@ def defects(dsn: str) -> list[SchemaDefect]:
     expected = _expected()
     tables = [item.name for item in expected if item.kind == "table"]
     with (
-        translate_errors(),
-        connect(dsn, application="orderwright schema check", writable=False) as connection,
-        with_timeout(connection, _TIMEOUT_S),
+        database.translate_errors(),
+        database.connect(dsn, application="orderwright schema check", writable=False) as connection,
+        database.with_timeout(connection, _TIMEOUT_S),
     ):
         return [*_compare(expected, read_objects(connection, tables)), *_missing_projection_tables(connection, tables)]
 
 
-def read_objects(connection: Connection, tables: list[str] | None = None) -> list[DatabaseObject]:
+def read_objects(connection: database.Connection, tables: list[str] | None = None) -> list[DatabaseObject]:
     """Return the objects on the search path, optionally without those of other tables."""
     objects = map(DatabaseObject._make, connection.execute(_SQL["objects"], {"tables": tables}))
     return sorted(objects, key=lambda item: (_KINDS.index(item.kind), item.table, item.name))
@@ -105,7 +101,7 @@ def _create_statement(item: DatabaseObject) -> str:
             return ""
 
 
-def _missing_projection_tables(connection: Connection, built_in: Sequence[str]) -> Iterator[SchemaDefect]:
+def _missing_projection_tables(connection: database.Connection, built_in: Sequence[str]) -> Iterator[SchemaDefect]:
     if connection.execute(_SQL["can_read_projections"]).fetchone() == (True,):
         for projection, table in connection.execute(_SQL["missing_projection_tables"]):
             if table not in built_in:

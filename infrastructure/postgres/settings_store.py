@@ -17,15 +17,8 @@ from psycopg.pq import TransactionStatus
 
 from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.infrastructure.postgres import database
 from orderwright.infrastructure.postgres.append_notifier import wait_for_notification
-from orderwright.infrastructure.postgres.database import (
-    Connection,
-    IncompleteSchema,
-    connect,
-    is_pooled,
-    translate_errors,
-    with_timeout,
-)
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres_failover import is_stale_primary
 from orderwright.infrastructure.sockets.self_pipe import Waker
@@ -51,7 +44,7 @@ class PostgresSettings:
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
         self._lock = threading.Lock()
-        self._idle: list[Connection] = []
+        self._idle: list[database.Connection] = []
         self._closed = False
         self._wakers: set[Waker] = set()
 
@@ -62,7 +55,7 @@ class PostgresSettings:
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
         text = serialize_settings(values, who=who, why=why, request=request)
         arguments = {"expected": expected, "document": text, "who": who, "why": why, "request": request}
-        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, database.with_timeout(connection, _CALL_TIMEOUT_S):
             if (row := connection.execute(_SQL["change"], arguments).fetchone()) is not None:
                 return Revision(version=row[0], values=json.loads(text))
             if (row := connection.execute(_SQL["by_request"], arguments).fetchone()) is not None:
@@ -70,7 +63,7 @@ class PostgresSettings:
             raise StaleVersion(expected, _newest(connection).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, database.with_timeout(connection, _CALL_TIMEOUT_S):
             rows = connection.execute(_SQL["history"], {"limit": limit, "before": before}).fetchall()
         return [
             Change(version=version, values=json.loads(text), who=who, why=why, at=at)
@@ -89,7 +82,7 @@ class PostgresSettings:
 
     def followers(self) -> Mapping[int, int]:
         """Return the number of waiting processes per settings version, excluding those behind a pooler."""
-        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, database.with_timeout(connection, _CALL_TIMEOUT_S):
             return dict(connection.execute(_SQL["followers"]).fetchall())
 
     def close(self) -> None:
@@ -101,11 +94,11 @@ class PostgresSettings:
         for connection in idle:
             connection.close()
 
-    def _report_version(self, connection: Connection, version: int) -> None:
+    def _report_version(self, connection: database.Connection, version: int) -> None:
         """Publish this process's settings version in its `application_name`."""
         name = f"{_APPLICATION_NAME}@{version}"
-        if connection.__dict__.get("name") != name and not is_pooled(connection):
-            with with_timeout(connection, _CALL_TIMEOUT_S):
+        if connection.__dict__.get("name") != name and not database.is_pooled(connection):
+            with database.with_timeout(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["set_application_name"], {"name": name})
             connection.__dict__["name"] = name
 
@@ -122,13 +115,13 @@ class PostgresSettings:
                     self._wakers.discard(waker)
 
     @contextmanager
-    def _connection(self) -> Iterator[Connection]:
+    def _connection(self) -> Iterator[database.Connection]:
         """Borrow a connection for one call. It is discarded after an error, because its state is unknown."""
         connection = self._checkout()
         try:
-            with translate_errors():
+            with database.translate_errors():
                 yield connection
-        except (psycopg.ProgrammingError, IncompleteSchema) as error:  # for example, a missing privilege
+        except (psycopg.ProgrammingError, database.IncompleteSchema) as error:  # for example, a missing privilege
             raise StoreUnavailable(f"the settings cannot be read ({type(error).__name__})") from error
         except StoreUnavailable:
             connection.close()
@@ -136,7 +129,7 @@ class PostgresSettings:
         finally:
             self._checkin(connection)
 
-    def _checkout(self) -> Connection:
+    def _checkout(self) -> database.Connection:
         with self._lock:
             if self._closed:
                 raise StoreUnavailable("the settings store is closed")
@@ -145,13 +138,13 @@ class PostgresSettings:
                 if not is_stale_primary(connection):
                     return connection
                 connection.close()
-        connection = connect(self._dsn, application=_APPLICATION_NAME)
-        if not is_pooled(connection):
-            with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
+        connection = database.connect(self._dsn, application=_APPLICATION_NAME)
+        if not database.is_pooled(connection):
+            with database.translate_errors(), database.with_timeout(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["listen"])
         return connection
 
-    def _checkin(self, connection: Connection) -> None:
+    def _checkin(self, connection: database.Connection) -> None:
         """Keep one idle connection, so that a burst of calls does not occupy server connections afterwards."""
         with self._lock:
             if not (self._closed or self._idle) and connection.info.transaction_status is TransactionStatus.IDLE:
@@ -176,16 +169,16 @@ def _per_host(values: Sequence[str], count: int) -> Sequence[str]:
     return values if len(values) == count else [values[0]] * count
 
 
-def _wait_for_change(connection: Connection, waker: Waker, seconds: float) -> bool:
+def _wait_for_change(connection: database.Connection, waker: Waker, seconds: float) -> bool:
     """Wait up to `seconds` and return whether the settings may have changed."""
-    if not is_pooled(connection):
+    if not database.is_pooled(connection):
         return wait_for_notification(connection, waker, seconds)
     waker.sleep(min(POLL_INTERVAL_S, seconds))
     return True
 
 
-def _newest(connection: Connection) -> Revision:
-    with with_timeout(connection, _CALL_TIMEOUT_S):
+def _newest(connection: database.Connection) -> Revision:
+    with database.with_timeout(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_SQL["newest"]).fetchone()
     return _revision(row) if row else Revision()
 

@@ -10,16 +10,7 @@ from msgspec.structs import replace
 
 from orderwright.domain import order as orders
 from orderwright.domain import outside
-from orderwright.domain.custom_steps.events import (
-    CustomStepEvent,
-    CustomStepReturned,
-    CustomStepsPlanned,
-    CustomStepStarted,
-    CustomStepTimedOut,
-    CustomStepUndone,
-    CustomStepWithdrawn,
-    WithdrawalCause,
-)
+from orderwright.domain.custom_steps import events
 from orderwright.domain.custom_steps.planned_step import PlannedStep
 from orderwright.domain.process.core.context import (
     Changes,
@@ -41,7 +32,9 @@ def plan(view: OrderView, steps: Sequence[PlannedStep], context: Context) -> Cha
     """Add the steps that the order does not have yet."""
     known = {step.name for step in view.process.custom_steps.planned}
     new = tuple(step for step in steps if step.name not in known)
-    return record(view, CustomStepsPlanned(steps=new, at=context.now)) if new and not view.order.is_ending() else ()
+    return (
+        record(view, events.CustomStepsPlanned(steps=new, at=context.now)) if new and not view.order.is_ending() else ()
+    )
 
 
 def current_subject(view: OrderView) -> outside.StepSubject:
@@ -58,9 +51,9 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if cause := progress.withdrawal_cause(view, task):  # an earlier attempt failed, so its outcome is unknown
         return StepResult(changes=_withdraw(view, task, cause, context))
     if run.started and run.status not in {"running", "timed_out"}:
-        ended = CustomStepReturned(name=step.name, parcel=task.parcel, outcome="unknown", at=context.now)
+        ended = events.CustomStepReturned(name=step.name, parcel=task.parcel, outcome="unknown", at=context.now)
         return StepResult(changes=record(view, ended))
-    started = run.started or CustomStepStarted(
+    started = run.started or events.CustomStepStarted(
         name=step.name,
         parcel=task.parcel,
         key=progress.step_key(view, task),
@@ -83,7 +76,7 @@ def conclude_custom(view: OrderView, key: JobKey, response: outside.Answer, cont
     task = progress.task_of(view, key.part, key.ordinal)
     if task is None or not task.run.calling:
         return StepResult()
-    returned = CustomStepReturned(
+    returned = events.CustomStepReturned(
         name=task.step.name,
         parcel=task.parcel,
         outcome=response.outcome,
@@ -98,7 +91,7 @@ def begin_undo(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Withdraw the run and call the step's `undo`, or end an undo that an operator has skipped."""
     task = _require_task(view, key)
     if task.run.undo_skipped:  # no other attempt is in progress, because a job runs only once at a time
-        ended = CustomStepReturned(name=task.step.name, parcel=task.parcel, outcome="unknown", at=context.now)
+        ended = events.CustomStepReturned(name=task.step.name, parcel=task.parcel, outcome="unknown", at=context.now)
         return StepResult(changes=record(view, ended))
     cause = progress.withdrawal_cause(view, task)
     started = task.run.started
@@ -112,7 +105,9 @@ def conclude_undo(view: OrderView, key: JobKey, response: outside.Answer, contex
     task = progress.task_of(view, key.part, key.ordinal)
     if task is None or task.run.status != "undoing":
         return StepResult()
-    return StepResult(changes=record(view, CustomStepUndone(name=task.step.name, parcel=task.parcel, at=context.now)))
+    return StepResult(
+        changes=record(view, events.CustomStepUndone(name=task.step.name, parcel=task.parcel, at=context.now))
+    )
 
 
 def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -135,11 +130,11 @@ def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
             handed_over=view.handed_over(),
         )
         cancellation = on_order(view, command)
-    timed_out = CustomStepTimedOut(name=task.step.name, parcel=task.parcel, action=action, at=context.now)
+    timed_out = events.CustomStepTimedOut(name=task.step.name, parcel=task.parcel, action=action, at=context.now)
     return StepResult(changes=record(view, timed_out) + cancellation)
 
 
-def record(view: OrderView, event: CustomStepEvent) -> Changes:
+def record(view: OrderView, event: events.CustomStepEvent) -> Changes:
     return ((process_stream(view.order_id), (event,)),)
 
 
@@ -158,14 +153,14 @@ def _may_have_lost_a_report(view: OrderView, task: Task, context: Context) -> bo
     return restore.confirmed or view.process.recovery.found_lost_calls
 
 
-def _withdraw(view: OrderView, task: Task, cause: WithdrawalCause, context: Context) -> Changes:
-    event = CustomStepWithdrawn(
+def _withdraw(view: OrderView, task: Task, cause: events.WithdrawalCause, context: Context) -> Changes:
+    event = events.CustomStepWithdrawn(
         name=task.step.name, parcel=task.parcel, cause=cause, needs_undo=task.step.has_undo, at=context.now
     )
     return record(view, event)
 
 
-def _request(view: OrderView, task: Task, started: CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
+def _request(view: OrderView, task: Task, started: events.CustomStepStarted, *, undo: bool) -> outside.CallCustomStep:
     """Describe the order as it was when the run started, so that every attempt and the undo get the same data."""
     placed = view.placed
     results = dict(task.run.inputs)

@@ -8,17 +8,12 @@ from orderwright.domain.order.events import EditRefusal, EditRequested, HoldReas
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
+from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.process.payments.balance import (
     balance,
     repaid,
     returned_overpayment,
     unexplained_external_refunds,
-)
-from orderwright.domain.process.payments.capture_amounts import (
-    unused_credit,
-    value_ordered,
-    value_paid,
-    value_remaining,
 )
 from orderwright.domain.streams import order_stream
 
@@ -40,9 +35,9 @@ def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
 
 def amount_due(view: OrderView, edit: EditRequested) -> int:
     """Return by how much the edit raises the value of the goods, less the money that is held and pays for no goods."""
-    before = value_remaining(view)
+    before = capture_amounts.value_remaining(view)
     surcharge = view.payment.surcharges.get(edit.number)
-    increase = value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
+    increase = capture_amounts.value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
     if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
         increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
     return max(0, increase - _spare(view))
@@ -79,11 +74,11 @@ def payment_must_wait(view: OrderView) -> bool:
 
 def _spare(view: OrderView) -> int:
     """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
-    value = value_remaining(view)
+    value = capture_amounts.value_remaining(view)
     money = balance(view)
-    held = _still_collectable(view) + unused_credit(view) - returned_overpayment(view) - repaid(view)
+    held = _still_collectable(view) + capture_amounts.unused_credit(view) - returned_overpayment(view) - repaid(view)
     held -= unexplained_external_refunds(view, value.currency) + money.disputed
-    still_to_pay = value.amount - value_paid(view).amount
+    still_to_pay = value.amount - capture_amounts.value_paid(view).amount
     return max(0, held - still_to_pay)
 
 
@@ -93,7 +88,7 @@ def _still_collectable(view: OrderView) -> int:
     if payment.authorized is None:
         of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}
         is_untouched = not (payment.external_captures.keys() - of_edits or payment.open or payment.declined)
-        return value_ordered(view, original=True).amount if is_untouched else 0
+        return capture_amounts.value_ordered(view, original=True).amount if is_untouched else 0
     is_used_up = payment.one_capture and payment.drawn_on and not payment.taken
     if is_used_up or payment.closed_by_capture or not payment.holds_money():
         return 0

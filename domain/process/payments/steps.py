@@ -33,13 +33,8 @@ from orderwright.domain.process.core.context import (
 from orderwright.domain.process.core.jobs import REFUND_APPROVAL, JobKey
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps import steps as custom_steps
+from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.process.payments.balance import refunds_due
-from orderwright.domain.process.payments.capture_amounts import (
-    outstanding_value,
-    parcel_value,
-    value_handed_over,
-    value_ordered,
-)
 from orderwright.domain.process.payments.sync_step import request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
@@ -115,9 +110,9 @@ def begin_authorize(view: OrderView, key: JobKey, context: Context) -> StepResul
         due = first_authorization_due(view, context.policy)
         if due and context.now < due and view.order.to_plan():
             return StepResult(again_after=due - context.now)
-    amount = pending.amount if pending and pending.amount else outstanding_value(view)
+    amount = pending.amount if pending and pending.amount else capture_amounts.outstanding_value(view)
     if ended_unseen(view, context.policy):  # nothing is outstanding, but the customer may have paid at the checkout
-        amount = value_ordered(view, original=True)
+        amount = capture_amounts.value_ordered(view, original=True)
     token = pending.token if pending else view.order.payment_token
     command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)
     if amount.amount == 0:
@@ -177,7 +172,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
     now = context.now
     if pending is None or pending.operation != "authorize":
         return ()
-    total = value_ordered(view)
+    total = capture_amounts.value_ordered(view)
     matches_order = pending.is_covered_by(amount) and amount.amount <= total.amount
     if matches_order and not view.payment.captured_on(reference):
         prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
@@ -189,7 +184,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
     changes: Changes = ((payment_stream(view.order_id), tuple(events)),)
     if not _can_hold(view):
         return changes
-    due = outstanding_value(extend(view, payment_stream(view.order_id), events))
+    due = capture_amounts.outstanding_value(extend(view, payment_stream(view.order_id), events))
     note = f"{code}: {format_money(amount)} captured, {format_money(total)} ordered, {format_money(due)} still to pay"
     reason = HoldReason.AWAITING_PAYMENT if due.amount else HoldReason.PAYMENT_REVIEW
     return changes + on_order(view, PlaceHold(reason=reason, note=note, by="payment", at=now))
@@ -212,7 +207,7 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     note = f"payment declined ({response.code})"
     now = context.now
     if response.available is not None:
-        note += f": {format_money(response.available)} authorized, {format_money(outstanding_value(view))} to pay"
+        note += f": {format_money(response.available)} authorized, {format_money(capture_amounts.outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
     is_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
@@ -266,7 +261,7 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
         other_shares = pending.along
         last = pending.last
     else:
-        parcel_amount = parcel_value(view, key.part)
+        parcel_amount = capture_amounts.parcel_value(view, key.part)
         other_shares = _combined_shares(view, key.part, parcel_amount)
         amount = _sum(parcel_amount, other_shares)
         last = _is_final_capture(view, key.part, other_shares)
@@ -295,7 +290,7 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
 def _capture_allowance(view: OrderView) -> Money:
     """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
     refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
-    allowance = value_handed_over(view)
+    allowance = capture_amounts.value_handed_over(view)
     if refunded:
         allowance += refunded
     if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
@@ -317,7 +312,7 @@ def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payme
     for other in to_capture(view):
         if other == number:
             continue
-        share = parcel_value(view, other, after=included)
+        share = capture_amounts.parcel_value(view, other, after=included)
         if share.amount and total + share.amount <= payment.remainder():
             shares.append(payments.ParcelShare(fulfillment_id=fulfillment_id(view.order_id, other), amount=share))
             total += share.amount

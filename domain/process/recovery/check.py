@@ -25,14 +25,8 @@ from orderwright.domain.process.core.pending_calls import awaited
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value
 from orderwright.domain.process.payments.timing import release_date
-from orderwright.domain.process.recovery import money, surcharges
+from orderwright.domain.process.recovery import goods, money, surcharges
 from orderwright.domain.process.recovery.draft import Call, Draft
-from orderwright.domain.process.recovery.goods import (
-    create_parcels_to_report,
-    leave_unrecorded,
-    record_charged_surplus,
-    record_goods,
-)
 from orderwright.domain.process.recovery.request import unrecorded
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
@@ -112,7 +106,7 @@ def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.Lo
     is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, draft.context)
     may_have_shipped = unverifiable or before.process.recovery.shipped
     if may_have_shipped and is_ready:
-        plan = create_parcels_to_report(draft.view, draft.context)
+        plan = goods.create_parcels_to_report(draft.view, draft.context)
         if plan and is_repeated_check:  # the plan releases the earlier hold
             draft.doubts += before.process.recovery.doubts
         draft.apply(plan)
@@ -132,9 +126,9 @@ def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call
     money.record_first_authorization(draft)
     surcharges.record_surcharges(draft)
     if was_edited or draft.view.order.editing:
-        leave_unrecorded(draft, response)
+        goods.leave_unrecorded(draft, response)
     else:
-        draft = record_goods(record_charged_surplus(draft), response)
+        draft = goods.record_goods(goods.record_charged_surplus(draft), response)
     money.record_payments(draft)
     refunds = money.record_refunds(draft, response.restored_at)
     money.record_states(draft, response.states)

@@ -7,14 +7,8 @@ from werkzeug import Response
 
 from orderwright.application.commands.result import Status
 from orderwright.application.queries.event_view import REDACTED
+from orderwright.application.shipping import commands
 from orderwright.application.shipping.batch_types import FILE_SUFFIXES, PrintBatch, Selection
-from orderwright.application.shipping.commands import (
-    MarkCollected,
-    MarkReadyForPickup,
-    ReportShortPick,
-    SetParcelDetails,
-    ShipParcel,
-)
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
 from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
 from orderwright.application.shipping.pick_list_pages import packing
@@ -74,7 +68,7 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
             "quantity field empty",
             field="lines",
         )
-    command = ShipParcel(
+    command = commands.ShipParcel(
         order_id,
         parcel=number,
         tracking=form.get("tracking", ""),
@@ -94,18 +88,18 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
 
 def ready(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that a store pickup parcel is ready."""
-    command = MarkReadyForPickup(order_id, parcel=number)
+    command = commands.MarkReadyForPickup(order_id, parcel=number)
     return _confirm(context, command, "is ready for pickup", "Mark {units} ready for pickup")
 
 
 def collected(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that the customer collected a parcel."""
-    return _confirm(context, MarkCollected(order_id, parcel=number), "was collected", "Mark {units} collected")
+    return _confirm(context, commands.MarkCollected(order_id, parcel=number), "was collected", "Mark {units} collected")
 
 
 def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report units as missing from the shelf."""
-    command = ReportShortPick(order_id, parcel=number, lines=lines(context.request))
+    command = commands.ReportShortPick(order_id, parcel=number, lines=lines(context.request))
     form = context.request.form
     if "confirmed" in form and "additional" not in form and _repeats_another_form(context, command):
         raise CommandRefused(
@@ -116,7 +110,7 @@ def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
     return _confirm(context, command, "continues without the missing units", "Report {units} missing", warning)
 
 
-def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> bool:
+def _repeats_another_form(context: RequestContext, command: commands.ReportShortPick) -> bool:
     """Return whether the same shortage was already reported, other than by submitting this form.
 
     A dry run without an idempotency key detects any identical report. A dry run with this form's key detects only an
@@ -132,7 +126,7 @@ def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> 
 
 def _confirm(
     context: RequestContext,
-    command: ShipParcel | ReportShortPick | MarkReadyForPickup | MarkCollected,
+    command: commands.ShipParcel | commands.ReportShortPick | commands.MarkReadyForPickup | commands.MarkCollected,
     outcome: str,
     action: str,
     warning: str = "",
@@ -192,7 +186,7 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
             "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
         )
     lines = {int(match[1]) for name in form if (match := re.fullmatch(r"(?:hs|origin|value)-([0-9]{1,9})", name))}
-    command = SetParcelDetails(
+    command = commands.SetParcelDetails(
         order_id,
         parcel=number,
         weight_g=_optional_number(form, "weight_g"),

@@ -22,16 +22,9 @@ from orderwright.domain.outside import (
     Refused,
 )
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
+from orderwright.infrastructure.gateways.stripe import intent_status, radar
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe import radar
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
-from orderwright.infrastructure.gateways.stripe.intent_status import (
-    AWAITING_CUSTOMER,
-    Authorization,
-    has_expired,
-    incomplete_payment_result,
-    to_authorization,
-)
 from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
@@ -47,7 +40,7 @@ class CheckoutPayments:
 
     def accept(
         self, request: AuthorizePayment, object_id: str, reauthorize: Callable[[AuthorizePayment, SavedMethod], A]
-    ) -> Authorization | A:
+    ) -> intent_status.Authorization | A:
         """Use a checkout payment as the order's authorization. Idempotent.
 
         If the payment was already used or has expired, call `reauthorize` with its saved payment method.
@@ -65,10 +58,10 @@ class CheckoutPayments:
         if used or (saved_method and _expired_uncaptured(intent, self._now())):
             code = ALREADY_USED if edit_of(request) else "no_stored_payment_method"
             return reauthorize(request, saved_method) if saved_method else PaymentDeclined(code=code, hard=False)
-        response = to_authorization(intent, request, self._now())
-        if isinstance(response, PaymentDeclined) and intent.status in AWAITING_CUSTOMER:
+        response = intent_status.to_authorization(intent, request, self._now())
+        if isinstance(response, PaymentDeclined) and intent.status in intent_status.AWAITING_CUSTOMER:
             # A failed attempt is never final: the customer can try again on the same PaymentIntent.
-            waiting = incomplete_payment_result(intent.id, intent.created, self._now())
+            waiting = intent_status.incomplete_payment_result(intent.id, intent.created, self._now())
             response = waiting if isinstance(waiting, Pending) else replace(response, hard=False)
         if isinstance(response, PaymentAuthorized) and saved_method is None:
             response = replace(response, one_use=True)
@@ -78,7 +71,7 @@ class CheckoutPayments:
             with suppress(Poison) if is_optional else nullcontext():
                 self._tag_authorization(intent, request)
             return replace(response, needs_sync=True) if radar.warnings_of(self._client, intent) else response
-        if isinstance(response, Pending) or intent.status in AWAITING_CUSTOMER:
+        if isinstance(response, Pending) or intent.status in intent_status.AWAITING_CUSTOMER:
             self._tag_waiting_order(intent_path(intent.id), intent.metadata, request)
         return response
 
@@ -101,7 +94,7 @@ class CheckoutPayments:
             )
         if session.status == "open":
             self._tag_waiting_order(f"checkout/sessions/{session.id}", session.metadata, request)
-            return incomplete_payment_result(session.id, session.created, self._now())
+            return intent_status.incomplete_payment_result(session.id, session.created, self._now())
         return PaymentDeclined(code="checkout_expired", hard=False)
 
     def _tag_authorization(self, intent: Intent, request: AuthorizePayment) -> None:
@@ -120,7 +113,7 @@ class CheckoutPayments:
 def _expired_uncaptured(intent: Intent, now: datetime) -> bool:
     """Return whether the customer authorized the payment and it then timed out, unlike an abandoned checkout."""
     authorized = intent.latest_charge is not None and intent.last_payment_error is None
-    return authorized and intent.status == "canceled" and has_expired(intent, now)
+    return authorized and intent.status == "canceled" and intent_status.has_expired(intent, now)
 
 
 def saved_method_of(intent: Intent) -> SavedMethod | None:

@@ -5,20 +5,13 @@ See docs.stripe.com/payments/paymentintents/lifecycle.
 
 from datetime import UTC, datetime, timedelta
 
+from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from orderwright.domain.outside import (
-    MUST_ACT,
-    AuthorizePayment,
-    PaymentAuthorized,
-    PaymentCaptured,
-    PaymentDeclined,
-    Pending,
-)
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
-Authorization = PaymentAuthorized | PaymentCaptured | PaymentDeclined | Pending
+Authorization = outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending
 
 AWAITING_CUSTOMER = frozenset({"requires_payment_method", "requires_confirmation", "requires_action"})
 CHECKOUT_TIMEOUT = timedelta(hours=1)
@@ -46,7 +39,7 @@ _HARD_DECLINE_CODES = frozenset(
 )
 
 
-def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -> Authorization:
+def to_authorization(intent: Intent, request: outside.AuthorizePayment, now: datetime) -> Authorization:
     match intent.status:
         case "requires_capture":
             return _verify_authorization(intent, request)
@@ -54,22 +47,24 @@ def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -
             amount = from_stripe(intent.amount_received, intent.currency)
             charge = intent.latest_charge
             needs_sync = charge is not None and (charge.amount_refunded > 0 or charge.disputed)
-            return PaymentCaptured(reference=intent.id, amount=amount, needs_sync=needs_sync or bool(intent.review))
+            return outside.PaymentCaptured(
+                reference=intent.id, amount=amount, needs_sync=needs_sync or bool(intent.review)
+            )
         case "processing":
-            return Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
+            return outside.Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
         case "canceled":
-            return PaymentDeclined(code=cancellation_code(intent), hard=False)
+            return outside.PaymentDeclined(code=cancellation_code(intent), hard=False)
         case _ if intent.last_payment_error is not None and intent.status == "requires_payment_method":
             return to_decline(intent.last_payment_error)
         case _:
             return incomplete_payment_result(intent.id, intent.created, now)
 
 
-def incomplete_payment_result(reference: str, created: int, now: datetime) -> Pending | PaymentDeclined:
+def incomplete_payment_result(reference: str, created: int, now: datetime) -> outside.Pending | outside.PaymentDeclined:
     """Return the result for a customer who has not paid or authenticated yet: pending at first, then declined."""
     if now < datetime.fromtimestamp(created, UTC) + CHECKOUT_TIMEOUT:
-        return Pending(reference=reference, after=_CHECKOUT_POLL_INTERVAL)
-    return PaymentDeclined(code=MUST_ACT, hard=False)
+        return outside.Pending(reference=reference, after=_CHECKOUT_POLL_INTERVAL)
+    return outside.PaymentDeclined(code=outside.MUST_ACT, hard=False)
 
 
 def cancellation_code(intent: Intent) -> str:
@@ -91,21 +86,23 @@ def has_expired(intent: Intent, now: datetime) -> bool:
     return released and now.timestamp() >= charge.card.capture_before
 
 
-def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentAuthorized | PaymentDeclined:
+def _verify_authorization(
+    intent: Intent, request: outside.AuthorizePayment
+) -> outside.PaymentAuthorized | outside.PaymentDeclined:
     available = from_stripe(intent.amount_capturable, intent.currency)
     if intent.currency.upper() != request.amount.currency:
-        return PaymentDeclined(code="currency_mismatch", hard=False, available=available)
+        return outside.PaymentDeclined(code="currency_mismatch", hard=False, available=available)
     # If an earlier attempt of this request made the authorization, staff may have captured part of it since. Declining
     # would lose the only reference to that money; the payment sync records the capture.
     is_retry = intent.metadata.get(metadata.KEY) == metadata.to_stripe_key(request.key)
     if intent.amount_capturable + (intent.amount_received if is_retry else 0) < to_stripe(request.amount):
-        return PaymentDeclined(code="less_held_than_ordered", hard=False, available=available)
+        return outside.PaymentDeclined(code="less_held_than_ordered", hard=False, available=available)
     charge = intent.latest_charge
     if charge is None:
         raise Poison(f"Stripe reports {intent.id} as authorized, but it has no charge")
     capture_before = charge.card.capture_before
     created_at = datetime.fromtimestamp(charge.created, UTC)
-    return PaymentAuthorized(
+    return outside.PaymentAuthorized(
         reference=intent.id,
         amount=request.amount,
         expires_at=datetime.fromtimestamp(capture_before, UTC)
@@ -116,7 +113,7 @@ def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentA
     )
 
 
-def to_decline(problem: Problem) -> PaymentDeclined:
+def to_decline(problem: Problem) -> outside.PaymentDeclined:
     """Classify a card decline as hard (never retry) or soft (a retry may succeed).
 
     If the decline includes Stripe's retry recommendation (`advice_code`), the result follows it.
@@ -124,6 +121,6 @@ def to_decline(problem: Problem) -> PaymentDeclined:
     docs.stripe.com/declines/codes and docs.stripe.com/declines/card.
     """
     if "authentication_required" in {problem.code, problem.decline_code}:
-        return PaymentDeclined(code=MUST_ACT, hard=False)
+        return outside.PaymentDeclined(code=outside.MUST_ACT, hard=False)
     hard = _IS_HARD_BY_ADVICE.get(problem.advice_code or "", problem.reason in _HARD_DECLINE_CODES)
-    return PaymentDeclined(code=problem.reason, hard=hard)
+    return outside.PaymentDeclined(code=problem.reason, hard=hard)

@@ -16,16 +16,11 @@ from orderwright.application.feed.reader import wait_for_position
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections import checkpoints, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import PrefetchingPageReader, page_readers
 from orderwright.infrastructure.postgres.projections.install import install, require_free_names
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused, replay_session
-from orderwright.infrastructure.postgres.projections.shadow_tables import (
-    BUILD_SCHEMA,
-    ShadowTables,
-    prepend_search_path,
-)
 from orderwright.infrastructure.postgres.projections.table_ddl import translate_ddl_errors
 from orderwright.infrastructure.postgres.projections.table_swap import switch
 from orderwright.infrastructure.postgres.queries import load
@@ -84,7 +79,7 @@ class PostgresRebuild:
                 install(self._dsn, model)
         with translate_ddl_errors(), ExitStack() as stack:
             self._connection = stack.enter_context(replay_session(self._dsn))
-            prepend_search_path(self._connection, BUILD_SCHEMA)
+            shadow_tables.prepend_search_path(self._connection, shadow_tables.BUILD_SCHEMA)
             # Safe until the switch: a server crash loses a page's rows and position together.
             self._connection.execute("SET synchronous_commit = off")
             wait_for_position(self._head(), self._observe)
@@ -121,7 +116,7 @@ class PostgresRebuild:
             self._connection.execute("RESET synchronous_commit")
             return [self._finish(build) for build in self._builds]
 
-    def _target(self, build: ShadowTables, total: int) -> int:
+    def _target(self, build: shadow_tables.ShadowTables, total: int) -> int:
         live = min(checkpoints.positions(self._connection, build.model.name)) if self._build_only else 0
         return min(live or total, total)
 
@@ -133,7 +128,7 @@ class PostgresRebuild:
         appenders = {row[0] for row in self._connection.execute(_EVENTS["appenders"])}
         return self._mark.observe(head, appenders)
 
-    def _finish(self, build: ShadowTables) -> Rebuilt:
+    def _finish(self, build: shadow_tables.ShadowTables) -> Rebuilt:
         connection, model = self._connection, build.model
         if build.stop is None and not self._build_only:
             pages = self._pages[model.name]
@@ -151,11 +146,11 @@ class PostgresRebuild:
         )
 
 
-def open_build(connection: Connection, model: Projection, resume: Resume) -> ShadowTables:
+def open_build(connection: Connection, model: Projection, resume: Resume) -> shadow_tables.ShadowTables:
     """Reserve the projection's build for this session, and resume or create it."""
     name, code = model.name, versions.of_code(model)
     versions.reserve(connection, name)
-    build = ShadowTables(connection, model, schema=BUILD_SCHEMA)
+    build = shadow_tables.ShadowTables(connection, model, schema=shadow_tables.BUILD_SCHEMA)
     stored = versions.read(connection, name, "build")
     if resume != "never" and stored and stored.same_code(code) and build.exist():
         (build.position,) = stored.positions
@@ -182,5 +177,5 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> Sha
     return build
 
 
-def _unfinished(targets: dict[ShadowTables, int]) -> list[ShadowTables]:
+def _unfinished(targets: dict[shadow_tables.ShadowTables, int]) -> list[shadow_tables.ShadowTables]:
     return [build for build, target in targets.items() if not build.stop and build.position < target]

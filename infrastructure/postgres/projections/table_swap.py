@@ -13,14 +13,9 @@ from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections import checkpoints, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.session import replay_session
-from orderwright.infrastructure.postgres.projections.shadow_tables import (
-    BUILD_SCHEMA,
-    ShadowTables,
-    prepend_search_path,
-)
 from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl, translate_ddl_errors
 from orderwright.infrastructure.postgres.queries import load
 
@@ -40,7 +35,7 @@ class RolledBack:
 
 def switch(
     connection: Connection,
-    shadow: ShadowTables,
+    shadow: shadow_tables.ShadowTables,
     version: versions.Version,
     pages: EventPageReader | None,
     *,
@@ -83,9 +78,9 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
                 f"cannot roll back projection {name}, because the previous tables are from another release of "
                 f"Orderwright. To rebuild the tables instead, run `orderwright replay {name}`"
             )
-        shadow = ShadowTables(connection, model, schema=_PREVIOUS_SCHEMA)
+        shadow = shadow_tables.ShadowTables(connection, model, schema=_PREVIOUS_SCHEMA)
         shadow.position = max(previous.positions)
-        prepend_search_path(connection, shadow.schema)
+        shadow_tables.prepend_search_path(connection, shadow.schema)
         # After a change without a new version number, only the fingerprint identifies the earlier code.
         has_code = previous.same_code(code) or (
             previous.version == code.version != versions.live(connection, model).version
@@ -102,14 +97,16 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
     return RolledBack(name=name, version=previous.version, position=shadow.position, caught_up=has_code)
 
 
-def _require_running(shadow: ShadowTables) -> None:
+def _require_running(shadow: shadow_tables.ShadowTables) -> None:
     if shadow.stop:
         raise CommandRefused(
             f"nothing was rolled back, because the previous version of the projection fails at {shadow.stop.reason}"
         )
 
 
-def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version, pages: EventPageReader | None) -> None:
+def _switch(
+    connection: Connection, shadow: shadow_tables.ShadowTables, new: versions.Version, pages: EventPageReader | None
+) -> None:
     """Lock the projection, update the shadow tables to its checkpoint, and replace tables, version and checkpoints.
 
     All partitions advance to the highest checkpoint. Checkpoints move backward only in a rollback to a version whose
@@ -124,7 +121,7 @@ def _switch(connection: Connection, shadow: ShadowTables, new: versions.Version,
         shadow.fill_to(pages, [max(old.positions)])
     if shadow.stop:
         return
-    ddl, is_build = TableDdl(connection), shadow.schema == BUILD_SCHEMA
+    ddl, is_build = TableDdl(connection), shadow.schema == shadow_tables.BUILD_SCHEMA
     keep_in = None
     if is_build:
         versions.discard(connection, name, "previous")

@@ -1,23 +1,16 @@
 """Create, confirm, capture and cancel payments (PaymentIntents) in the fake Stripe server."""
 
-from orderwright.infrastructure.simulator.stripe import disputes, radar
+from orderwright.infrastructure.simulator.stripe import disputes, radar, request_bodies
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
-from orderwright.infrastructure.simulator.stripe.request_bodies import (
-    CancelIntent,
-    CaptureIntent,
-    ConfirmIntent,
-    CreateIntent,
-    UpdateIntent,
-)
 from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}
 
 
-def create(store: ObjectStore, behavior: Behavior, body: CreateIntent) -> StripeObject:
+def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateIntent) -> StripeObject:
     if body.customer is not None:
         store.get("customer", body.customer)
     if body.payment_method:
@@ -52,13 +45,13 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateIntent) -> Stripe
     return intent
 
 
-def update(store: ObjectStore, object_id: str, body: UpdateIntent) -> StripeObject:
+def update(store: ObjectStore, object_id: str, body: request_bodies.UpdateIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     intent["metadata"].update(body.metadata)
     return intent
 
 
-def confirm(store: ObjectStore, behavior: Behavior, object_id: str, body: ConfirmIntent) -> StripeObject:
+def confirm(store: ObjectStore, behavior: Behavior, object_id: str, body: request_bodies.ConfirmIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     _require_status(intent, {"requires_payment_method", "requires_confirmation", "requires_action"}, "confirmed")
     card = get_card(store, body.payment_method or intent["payment_method"])
@@ -78,7 +71,7 @@ def authenticate(store: ObjectStore, behavior: Behavior, object_id: str) -> Stri
     return intent
 
 
-def capture(store: ObjectStore, object_id: str, body: CaptureIntent) -> StripeObject:
+def capture(store: ObjectStore, object_id: str, body: request_bodies.CaptureIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     _require_status(intent, {"requires_capture"}, "captured")
     charge = store.get("charge", intent["latest_charge"])
@@ -105,7 +98,7 @@ def capture(store: ObjectStore, object_id: str, body: CaptureIntent) -> StripeOb
     return intent
 
 
-def cancel(store: ObjectStore, object_id: str, body: CancelIntent) -> StripeObject:
+def cancel(store: ObjectStore, object_id: str, body: request_bodies.CancelIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     _require_status(intent, CANCELLABLE_STATUSES, "canceled")
     if intent["amount_received"]:  # Stripe's response is undocumented, so callers must not rely on success
