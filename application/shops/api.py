@@ -105,6 +105,7 @@ class ParcelReport:
     tracking: str
     carrier: str
     tracking_url: str
+    is_pickup: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -117,6 +118,7 @@ class Product:
     sku: str
     name: str
     quantity: int | None
+    uses_parent_stock: bool = False
     raw: object = field(default=None, repr=False)
 
 
@@ -161,6 +163,9 @@ class ShopApi(Protocol):
 
     def set_stock(self, quantities: Sequence[tuple[Product, int]]) -> Sequence[StockResult]:
         """Write up to 100 quantities. Leave a product alone if its quantity has changed since it was read."""
+
+    def shipping_methods(self) -> Iterable[str]:
+        """Return the names of the shipping methods that the shop offers or has recently used, except its own pickup."""
 
     def check(self) -> Iterable[Finding]:
         """Verify the credentials, permissions and shop settings, without changing anything. Raise nothing."""

@@ -1,8 +1,9 @@
-"""Check a shop's connection and compare its SKUs with the stock."""
+"""Check a shop's connection and shipping methods, and compare its SKUs with the stock."""
 
 from collections.abc import Iterator, Sequence
 
 from orderwright.application.doctor.findings import Finding, State
+from orderwright.application.imports.order_conversion import ImportOptions, mapped_service, read_service
 from orderwright.application.shops.api import Product, ShopApi
 from orderwright.application.shops.stock import SaleableStock
 from orderwright.domain.errors import Misconfigured, Poison, Transient
@@ -10,7 +11,9 @@ from orderwright.domain.errors import Misconfigured, Poison, Transient
 MAX_LISTED = 10
 
 
-def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> Iterator[Finding]:
+def check_shop(
+    api: ShopApi, stock: SaleableStock, options: ImportOptions, *, publishes_stock: bool
+) -> Iterator[Finding]:
     """Yield the findings about the connection, then one for each kind of product whose orders or stock would fail."""
     findings = list(api.check())
     yield from findings
@@ -20,11 +23,12 @@ def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> 
         if all(finding.state != "fail" for finding in findings):
             yield Finding(check="SKUs", state="fail", why=str(error), fix="let the credentials read products")
         return
+    yield from _check_shipping_methods(api, options)
     catalog = stock.classify(products)
     problems: list[tuple[Sequence[Product], State, str, str]] = [
         (
             catalog.without_sku,
-            "fail",
+            "warn",
             "have no SKU of their own, so their orders cannot be imported",
             "give each a SKU in the shop",
         ),
@@ -41,7 +45,13 @@ def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> 
             "give each its own SKU in the shop",
         ),
         (
-            catalog.not_counted if publishes_stock else (),
+            [product for product in products if product.uses_parent_stock],
+            "warn",
+            "use the stock of their parent product, so none is published and the shop can offer more than exists",
+            "turn on Manage stock in each of these variations",
+        ),
+        (
+            [product for product in catalog.not_counted if publishes_stock and not product.uses_parent_stock],
             "warn",
             "have no stock count of their own in the shop, so none is published",
             "turn on stock tracking for each in the shop",
@@ -54,3 +64,24 @@ def check_shop(api: ShopApi, stock: SaleableStock, *, publishes_stock: bool) -> 
             yield Finding(check="SKUs", state=state, why=f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
     if not any(found for found, *_ in problems):
         yield Finding(check="SKUs", state="ok", why=f"the warehouses know all {len(products)} physical product(s)")
+
+
+def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Finding]:
+    """List the methods that the settings do not map, each with the service that its name stands for, if that is clear."""
+    check = "shipping methods"
+    try:
+        unmapped = sorted(method for method in api.shipping_methods() if not mapped_service(method, options))
+    except (Transient, Poison, Misconfigured) as error:
+        yield Finding(check=check, state="warn", why=str(error), fix="let the credentials read the shipping settings")
+        return
+    clear = []
+    for method in unmapped:
+        service, is_doubtful = read_service(method, options, has_address=True, is_free=False)
+        if is_doubtful:
+            why = f"{method!r} is ambiguous and not mapped, so its orders are not imported"
+            fix = "map it to standard, express or pick-up in the shop's setting shipping_methods"
+            yield Finding(check=check, state="warn", why=why, fix=fix)
+        else:
+            clear.append(f"{method!r} as {service}")
+    if clear:
+        yield Finding(check=check, state="ok", why=f"not mapped, and read by their names: {', '.join(clear)}")

@@ -91,6 +91,7 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
             draft.run(
                 AddComment, note=f"The slip shows the old note. The shop now has: {submission.note or 'no note'}"[:1000]
             )
+    _check_swapped_texts(draft, order, original)
     doubt = service_doubt(order, options) if order.updated_at > before.modified_at else ""
     if doubt and can_still_ship(draft.view):
         draft.conflict(f"the order was imported as {placed.service}, but {doubt}", once=True)
@@ -118,6 +119,22 @@ def _changed_texts(
         if _words(imported[line.line_id]) not in (_words(line.text), _words(full_text)):
             changed.append((line.sku, full_text))
     return changed
+
+
+def _check_swapped_texts(draft: Draft, order: OrderSnapshot, original: Person) -> None:
+    """Report a swapped line whose inherited text the shop lacks, such as the old size that an earlier release stored."""
+    placed = draft.view.placed
+    texts = placed.line_texts(original)
+    swapped = {line.number for line in placed.ordered_lines() if line.replaces and line.number in texts}
+    unshipped = draft.unshipped()
+    for line in order.exported.amounts().lines:
+        for number in swapped.intersection(unshipped.get(line.line_id, ())):
+            if _words(texts[number]) != _words(line.text):
+                draft.conflict(
+                    f"line {number} keeps the personalization of the line that it replaces, but the shop does not have "
+                    "that text; if it is wrong, remove the line and add its SKU again",
+                    once=True,
+                )
 
 
 def _words(text: str | None) -> list[str]:

@@ -143,7 +143,8 @@ class OrderQueue:
         link = ""
         if parcel.tracking:
             link = parcel.tracking_url or self.tracking_url(parcel.carrier, parcel.tracking)
-        self.calls.api.report(order, replace(parcel, tracking_url=link), notify=self.notifies)
+        notify = self.notifies and not parcel.is_pickup  # the customer already has the goods
+        self.calls.api.report(order, replace(parcel, tracking_url=link), notify=notify)
 
     def _complete(self, outcome: Outcome, lease: Lease) -> Generator[Entry, None, Outcome]:
         if not (outcome.order and outcome.complete):

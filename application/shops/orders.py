@@ -23,7 +23,13 @@ from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops import restored_orders
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.conversion import describe_refusal, to_submission, unreadable_amounts
+from orderwright.application.shops.conversion import (
+    conversion_warnings,
+    describe_refusal,
+    service_doubt,
+    to_submission,
+    unreadable_amounts,
+)
 from orderwright.application.shops.order_sync import SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.submission import OrderSubmission, Refusal
@@ -94,7 +100,7 @@ class ShopOrders:
         yield from self._import(new)
 
     def comment(self, order_id: str, text: str) -> None:
-        """Store the shop's own words about an order, encrypted with the customer's key."""
+        """Store a warning or the shop's own words about an order, encrypted with the customer's key."""
         with suppress(CommandRefused):  # the customer was erased
             self._handler.execute(AddComment(order_id, note=text), actor=self._actor, dry_run=self._intake is None)
 
@@ -224,9 +230,11 @@ class ShopOrders:
             problem = f"is {order.reason}" if order.needs_attention else ""
             return self._not_imported(row, order, problem=problem, why=order.reason or order.status)
         try:
-            return to_submission(order, self._options)
+            submission = to_submission(order, self._options)
         except Refusal as refusal:
             return self._refused(row, order, refusal)
+        doubt = service_doubt(order, self._options) if order.status == "open" else ""
+        return self._not_imported(row, order, problem=doubt) if doubt else submission
 
     def _import(
         self, new: Sequence[tuple[ShopOrderRow, OrderSnapshot, OrderSubmission]], incident: str = ""
@@ -234,7 +242,8 @@ class ShopOrders:
         """Accept the orders in one commit, held if there is an `incident`. Link one that another source just stored."""
         if self._intake is None:
             for row, order, submission in new:
-                yield replace(self._not_imported(row, order), action="import", detail=_describe(order, submission))
+                detail = "; ".join([_describe(order, submission), *conversion_warnings(order, self._options)])
+                yield replace(self._not_imported(row, order), action="import", detail=detail)
             return
         self._importing = {
             encode_id(item.order_id): replace(self._command(item.order_id, order), incident=incident)
@@ -245,7 +254,10 @@ class ShopOrders:
             linked = replace(row, order_id=encode_id(outcome.order_id or ""))
             if isinstance(outcome, Accepted):
                 result = self._importing[linked.order_id].results[-1]
-                detail = "; ".join([_describe(order, submission), *_summaries(result.changes)])
+                warnings = conversion_warnings(order, self._options)
+                if warnings:
+                    self.comment(outcome.order_id, f"Import {'; '.join(warnings)}")
+                detail = "; ".join([_describe(order, submission), *_summaries(result.changes), *warnings])
                 yield replace(self._synced(linked, order, result), action="import", detail=detail)
             elif isinstance(outcome, Refused) and not outcome.is_known:
                 yield self._refused(row, order, Refusal(outcome.errors))

@@ -68,7 +68,12 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
             tracking = _tracking(parcel)
             carrier = shown.carrier if tracking and shown.carrier != "manual" else ""
             return ParcelReport(
-                number=number, units=dict(units), tracking=tracking, carrier=carrier, tracking_url=shown.tracking_url
+                number=number,
+                units=dict(units),
+                tracking=tracking,
+                carrier=carrier,
+                tracking_url=shown.tracking_url,
+                is_pickup=parcel.is_pickup(),
             )
         mark_reported(draft, number)
     return None

@@ -46,12 +46,11 @@ def connector(runtime: Runtime, name: str, *, dry_run: bool = False, sleep: Slee
     # A connector makes few calls, one at a time, so its breaker needs a longer window than a worker's.
     breakers.set_limits(replace(limits, window_s=20 * limits.window_s, open_cap_s=4 * limits.open_cap_s, permits=1))
     calls = ShopCalls(name, api, breakers)
-    stores = tuple(warehouse.id for warehouse in runtime.settings.warehouses)
     handler = runtime.handler(dry_run=dry_run)
     orders = ShopOrders(
         name,
         shop,
-        ImportOptions(id_prefix=shop.id_prefix, include_unpaid=True, zone=runtime.settings.zone, stores=stores),
+        _import_options(runtime, shop),
         handler,
         None if dry_run else lambda follow_up: processes.intake(runtime, f"shop:{name}", follow_up=follow_up),
         stock_includes_orders=api.stock_includes_orders,
@@ -95,10 +94,13 @@ def leases(runtime: Runtime) -> LeaseManager:
 
 
 def check(runtime: Runtime, name: str) -> Iterator[Finding]:
-    publishes_stock = _settings(runtime, name).publish_stock
+    shop = _settings(runtime, name)
     simulation = simulated_services(runtime.gateway.simulated_services())
     if simulation.state != "fail":
-        yield from check_shop(_api(runtime, name, time.sleep), _saleable(runtime), publishes_stock=publishes_stock)
+        api = _api(runtime, name, time.sleep)
+        yield from check_shop(
+            api, _saleable(runtime), _import_options(runtime, shop), publishes_stock=shop.publish_stock
+        )
     yield simulation
 
 
@@ -128,6 +130,16 @@ def _settings(runtime: Runtime, name: str) -> ShopSettings:
         advice = f"use one of {', '.join(shops)}" if shops else "add it (docs/how-to/connect-a-shop.md)"
         raise Misconfigured(f"{name[:40]!a} is not in the `shops` setting; {advice}")
     return shops[name]
+
+
+def _import_options(runtime: Runtime, shop: ShopSettings) -> ImportOptions:
+    return ImportOptions(
+        id_prefix=shop.id_prefix,
+        include_unpaid=True,
+        zone=runtime.settings.zone,
+        stores=tuple(warehouse.id for warehouse in runtime.settings.warehouses),
+        shipping_methods=shop.shipping_methods,
+    )
 
 
 def _api(runtime: Runtime, name: str, sleep: Sleep) -> ShopApi:

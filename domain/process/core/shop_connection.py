@@ -44,7 +44,7 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
     """The order was imported from the connected shop `shop`, or changed there. The next read is compared with this.
 
     - `reason`: why the order must wait, or empty.
-    - `line_ids`: the shop's ID of each line, starting with line 1, if the order came from a file without line IDs.
+    - `line_ids`: the shop's ID of each line, starting with line 1, or empty where the line's own ID applies.
     - `address`, `details`: keyed hashes of the address and of the shipping service and personalization, if they differ
       from the order as placed.
     - `shipments`: the IDs of the shop's shipments.

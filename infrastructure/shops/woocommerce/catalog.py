@@ -174,6 +174,7 @@ def _product(item: Resource, parent: Resource | None) -> Product:
         sku="" if parent and _sku(parent) == _sku(item) else _sku(item),
         name=plain_text(" - ".join(str(each["name"]) for each in (parent, item) if each and each.get("name"))),
         quantity=_quantity(item),
+        uses_parent_stock=item.get("manage_stock") == "parent",
         raw=_Location(f"/products/{parent['id']}/variations" if parent else "/products", item["id"]),
     )
 

@@ -103,8 +103,29 @@ class FakeShop(ABC):
     def set_quantity(self, order: str, sku: str, quantity: int) -> None:
         """Edit, add or remove a line and recalculate the total. No money moves."""
 
+    def add_variant(self, sku: str, *, price: int = 1000, stock: int | None = 0) -> None:
+        """Add a size of a shirt. The SKU ends with the size, as in `SHIRT-M`."""
+        self.add_product(sku, price=price, stock=stock)
+
+    def change_variant(self, order: str, old: str, new: str) -> None:
+        """Replace all units of a line by another SKU, in one edit."""
+        with self.lock:
+            wanted = self.wanted(order)
+            if old == new or old not in wanted or self.available(new) < wanted[old]:
+                raise NotPossible("the order lacks the old variant, or the shop lacks the new one")
+            self.set_quantity(order, old, 0)
+            self.set_quantity(order, new, wanted.get(new, 0) + wanted[old])
+
     @abstractmethod
     def change_address(self, order: str, street: str) -> None: ...
+
+    @abstractmethod
+    def change_note(self, order: str, text: str) -> None:
+        """Change the note that the customer wrote at checkout."""
+
+    @abstractmethod
+    def change_shipping_method(self, order: str, title: str) -> None:
+        """Rename the order's shipping method, and keep its price."""
 
     @abstractmethod
     def refund(self, order: str, units: dict[str, int] | None = None, *, amount: int = 0) -> None:
