@@ -166,7 +166,7 @@ class Pipeline:
             orders_per_s=orders / elapsed_s,
             cpu_ms={role: seconds / orders * 1000 for role, seconds in used.items()},
             wal_bytes=wal_bytes / orders,
-            worker_mb=max(map(peak_mb, pids["worker"])),
+            worker_mb=max(map(peak_mb, pids["worker"] + pids["run"])),
             payment_calls_per_s=(calls - rejected) / calling_s,
             rejected_share=rejected / calls,
             breaker_openings=self.row("SELECT count(*) FROM breaker_transitions WHERE after = 'open'")[0],

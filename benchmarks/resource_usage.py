@@ -28,6 +28,12 @@ def peak_mb(pid: int) -> float:
     return next(int(line.split()[1]) for line in lines if line.startswith("VmHWM")) / 1024
 
 
+def pss_mb(pid: int) -> float:
+    """Return the proportional set size of a process, in which a page that N processes share counts one Nth."""
+    lines = Path(f"/proc/{pid}/smaps_rollup").read_text(encoding="utf-8").splitlines()
+    return next(int(line.split()[1]) for line in lines if line.startswith("Pss:")) / 1024
+
+
 class CpuMeter:
     """Measures the CPU time of named groups of processes."""
 
