@@ -168,18 +168,10 @@ def free_port(preferred: int = 0) -> int:
         return int(probe.getsockname()[1])
 
 
-def children(workers: int, *, alerts: bool = False, webhooks: bool = False, shops: bool = False) -> list[Child]:
-    """Return the pipeline's processes, without the simulator. Those that produce work are stopped first."""
-    return [
-        Child(name="relay", arguments=["relay"]),
-        Child(name="intake", arguments=["intake"]),
-        *([Child(name="shop-sync", arguments=["shop-sync"])] if shops else []),
-        *(Child(name=f"worker-{number}", arguments=["worker"]) for number in range(1, workers + 1)),
-        Child(name="projector", arguments=["projector"], stage=1),
-        Child(name="dlq-consumer", arguments=["dlq-consumer"], stage=1),
-        *([Child(name="webhook-sender", arguments=["webhook-sender"], stage=1)] if webhooks else []),
-        *([Child(name="alerts", arguments=["alerts"], stage=1)] if alerts else []),
-    ]
+def children(run_arguments: Sequence[str] | Callable[[], Sequence[str]], *, workers: int) -> list[Child]:
+    """Return the `orderwright run` process, which includes the first worker, and the further workers."""
+    further = [Child(name=f"worker-{number}", arguments=["worker"]) for number in range(2, workers + 1)]
+    return [Child(name="run", arguments=run_arguments), *further]
 
 
 def _terminate(processes: Sequence[subprocess.Popen[bytes]], deadline: float) -> bool:

@@ -4,19 +4,22 @@ import json
 import os
 import secrets
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 from urllib.parse import urlsplit
 
 import typer
 
+from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.orders import status_name
 from orderwright.entrypoints.cli.outgoing_webhooks import dev_allowed_networks
 from orderwright.entrypoints.cli.program_name import program
+from orderwright.entrypoints.cli.run import CUSTOMER_PORT, DASHBOARD_PORT
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
 
@@ -24,12 +27,10 @@ if TYPE_CHECKING:
     from orderwright.application.customer_page.links import CustomerLinks
     from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.supervisor import Child, Supervisor
+    from orderwright.entrypoints.supervisor import Supervisor
 
 START_TIMEOUT_S = 60.0
 REPORT_INTERVAL_S = 5.0
-DASHBOARD_PORT = 8080
-CUSTOMER_PORT = 8083
 SAMPLE_ORDER = {
     "order_id": "SAMPLE-1",
     "currency": "EUR",
@@ -76,11 +77,11 @@ def dev(  # noqa: PLR0913 - one parameter per option
         ),
     ] = False,
 ) -> int:
-    """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
+    """Run PostgreSQL, the whole pipeline and simulated external services until Ctrl-C.
 
-    Starts the workers, relay, projector, intake, dead-letter consumer and webhook sender, and restarts any that exit.
-    Also starts the service simulator unless gateway_url is set, `orderwright shop-sync` if a shop is configured and
-    shipping is not simulated, and `orderwright alerts` if alert_mail is set.
+    Starts `orderwright run`, which includes the first worker, and the further workers, and restarts any that exit.
+    Also starts the service simulator unless gateway_url is set. Shops are synchronized only if shipping is not
+    simulated.
     Unlike in production, outgoing webhooks can be sent to localhost by default.
     With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL, and the
     customer's page on its own port.
@@ -93,7 +94,7 @@ def dev(  # noqa: PLR0913 - one parameter per option
     _check_port(port)
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         runtime.gateway.refuse_harmful_simulation()
-        shops = bool(cli.settings.shops) and (sync_shops or _confirm_real_shipping(cli, runtime))
+        omitted = _omitted_roles(cli, runtime, sync_shops=sync_shops)
         supervisor = Supervisor(
             _environment(cli),
             recover_database=runtime.maintenance.restart_embedded_database,
@@ -106,12 +107,13 @@ def dev(  # noqa: PLR0913 - one parameter per option
                 cli, supervisor, stopper, ["--seed", str(seed), "--behaviour", behaviour]
             )
             supervisor.environment["ORDERWRIGHT_GATEWAY_URL"] = url
-            links = _start_customer_page(cli.settings, supervisor) if has_web_extra() else None
-            for child in children(workers, alerts=bool(cli.settings.alert_mail), webhooks=True, shops=shops):
+            customer_port = 0
+            links = None
+            if has_web_extra():
+                customer_port, links = _configure_customer_page(cli.settings, supervisor.environment)
+            for child in children(partial(_run_arguments, port, customer_port, omitted), workers=workers):
                 if not stopper.is_set():
                     supervisor.start(child)
-            if has_web_extra() and not stopper.is_set():
-                supervisor.start(_dashboard_process(port))
             if not headless:
                 cli.echo(_welcome_message(cli, runtime, url, len(supervisor.pids())))
             _report_status(cli, runtime, stopper, links, headless=headless)
@@ -141,18 +143,31 @@ def _check_port(port: int | None) -> None:
         raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
 
 
-def _dashboard_process(port: int | None) -> "Child":
-    from orderwright.entrypoints.supervisor import Child, free_port
+def _omitted_roles(cli: Cli, runtime: "Runtime", *, sync_shops: bool) -> list[str]:
+    """Return the roles that `orderwright run` must not start. A missing mail server must not stop the other roles."""
+    omitted = [] if has_web_extra() else ["web"]
+    if cli.settings.shops and not sync_shops and not _confirm_real_shipping(cli, runtime):
+        omitted.append("shop-sync")
+    if cli.settings.alert_mail:
+        try:
+            runtime.alerts.mailer()
+        except Misconfigured as error:
+            cli.echo(f"warning: no alerts are sent: {error}")
+            omitted.append("alerts")
+    return omitted
 
-    def arguments() -> list[str]:
-        """Pick the port on each start, because another process may take it before the server binds."""
-        return ["web", "--serve", "dashboard,api", "--port", str(free_port(DASHBOARD_PORT) if port is None else port)]
 
-    return Child(name="web", arguments=arguments, stage=1)
+def _run_arguments(port: int | None, customer_port: int, omitted: Sequence[str]) -> list[str]:
+    """Pick the default port on each start, because another process may take it before the server binds."""
+    from orderwright.entrypoints.supervisor import free_port
+
+    if port is None:
+        port = 0 if customer_port == DASHBOARD_PORT else free_port(DASHBOARD_PORT)
+    return ["run", f"--port={port}", f"--customer-port={customer_port}", *(f"--without={role}" for role in omitted)]
 
 
-def _start_customer_page(settings: "Settings", supervisor: "Supervisor") -> "CustomerLinks | None":
-    """Start the page, and configure its links for later processes. The links stay valid across restarts."""
+def _configure_customer_page(settings: "Settings", environment: dict[str, str]) -> "tuple[int, CustomerLinks | None]":
+    """Choose the page's port, and configure its links in `environment`. The links stay valid across restarts."""
     from orderwright.application.customer_page.links import CustomerLinks
     from orderwright.application.loopback import is_loopback
     from orderwright.entrypoints.demo.data_directory import (
@@ -160,24 +175,20 @@ def _start_customer_page(settings: "Settings", supervisor: "Supervisor") -> "Cus
         with_dev_customer_page,
         write_dev_customer_page,
     )
-    from orderwright.entrypoints.supervisor import Child, free_port
+    from orderwright.entrypoints.supervisor import free_port
 
     if settings.customer_url:
         url = urlsplit(settings.customer_url)
-        port = (is_loopback(url.hostname or "") and url.port) or free_port(CUSTOMER_PORT)
+        port = free_port(url.port if url.port and is_loopback(url.hostname or "") else CUSTOMER_PORT)
     else:
         last_port, key = read_dev_customer_page(settings.data_dir) or (0, secrets.token_hex(32))
         port = free_port(last_port)
         write_dev_customer_page(settings.data_dir, port, key)
         if not settings.customer_link_keys:
-            supervisor.environment["ORDERWRIGHT_CUSTOMER_LINK_KEYS"] = key
+            environment["ORDERWRIGHT_CUSTOMER_LINK_KEYS"] = key
         settings = with_dev_customer_page(settings)
-        supervisor.environment["ORDERWRIGHT_CUSTOMER_URL"] = settings.customer_url
-    links = CustomerLinks.from_settings(settings)
-    supervisor.start(
-        Child(name="customer-page", arguments=["web", "--serve", "customer", "--port", str(port)], stage=1)
-    )
-    return links
+        environment["ORDERWRIGHT_CUSTOMER_URL"] = settings.customer_url
+    return port, CustomerLinks.from_settings(settings)
 
 
 def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behaviour: list[str]) -> str:
@@ -189,7 +200,7 @@ def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behav
 
     port_file = cli.settings.data_dir / "simulator.port"
     arguments = ["simulator", "--port-file", str(port_file), "--port", str(free_port()), *behaviour]
-    supervisor.start(Child(name="simulator", arguments=arguments, stage=2))
+    supervisor.start(Child(name="simulator", arguments=arguments, stage=1))
     deadline = time.monotonic() + START_TIMEOUT_S
     while not port_file.exists():
         if stopper.wait(0.05) or time.monotonic() > deadline:
@@ -211,7 +222,7 @@ def _welcome_message(cli: Cli, runtime: "Runtime", url: str, processes: int) -> 
         f"  {program()} {shlex.join([*words, *_shared_options(cli)])}\n" for words in _suggestions(cli, runtime)
     )
     variable = " and with the same DATABASE_URL" if cli.loaded[1]["database_url"] == "environment" else ""
-    outbox = "The intake process reads new orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
+    outbox = "The intake reads new orders from the outbox at outbox_url.\n" if cli.settings.outbox_url else ""
     warehouse = {
         "": "Parcels ship automatically. To pick, print and ship them, set ORDERWRIGHT_WAREHOUSE_SERVICE=manual.\n",
         "manual": "Print labels and packing slips, and ship parcels, on the dashboard's Warehouse page.\n",

@@ -109,7 +109,7 @@ class DemoRun:
         port_file = self._directory / "simulator.port"
         arguments = ["simulator", "--port", str(free_port()), "--port-file", str(port_file)]
         arguments += ["--seed", str(self._options.seed)]
-        self._supervisor.start(Child(name="simulator", arguments=[*arguments, "--behaviour", self.behaviour], stage=2))
+        self._supervisor.start(Child(name="simulator", arguments=[*arguments, "--behaviour", self.behaviour], stage=1))
         self._display.echo("starting PostgreSQL, the simulator and the workers ...")
         runtime.maintenance.require_schema()
         self._wait_until(port_file.exists, "the simulator did not start")
@@ -117,7 +117,7 @@ class DemoRun:
         self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
         if self._checkout:
             self._supervisor.environment |= self._checkout.settings()
-        for child in children(self._options.workers):
+        for child in children(["run", "--without", "web"], workers=self._options.workers):
             self._supervisor.start(child)
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:

@@ -47,7 +47,7 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
     port = str(reserve_port())
     interpreter = Program(tmp_path, {}, command=[sys.executable, "-m", "orderwright"])  # a fork has another name
     shell = Program(tmp_path, {}, command=["sh", "-c"])
-    with interpreter.running("dev", "--workers", "1", "--port", port, *data_dir) as dev:
+    with interpreter.running("dev", "--port", port, *data_dir) as dev:
         dev.await_output("Press Ctrl-C to stop")
         dev.await_output(f":{port}/")
         assert "the port is in use" in standalone.call("dev", "--port", port, *data_dir).err
@@ -60,12 +60,11 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
             assert (result := shell.call(line)).code == 0, f"{line}: {result.err}"
         order_file(tmp_path / "o.jsonl", 5)
         standalone.call("stock", "receive", "LEEDS", "TEA", "10", "--delivery", "D-1", *data_dir)
-        all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "webhook-sender", "web"}
-        await_that(lambda: roles(dev.process.pid).keys() == all_roles)  # the dashboard may retry binding a port
+        await_that(lambda: roles(dev.process.pid).keys() == {"simulator", "run", "worker"})
         before = roles(dev.process.pid)
-        os.kill(before["worker"], signal.SIGKILL)
+        os.kill(before["run"], signal.SIGKILL)
         standalone.call("submit", "o.jsonl", *data_dir)
-        await_that(lambda: roles(dev.process.pid).get("worker", before["worker"]) != before["worker"])
+        await_that(lambda: roles(dev.process.pid).get("run", before["run"]) != before["run"])
         list_closed = ("orders", "list", "--stage", "closed", "--json", *data_dir)
         await_that(lambda: len(standalone.call(*list_closed).json()) == 6, within_s=60)  # with the sample order
         with urlopen(f"http://127.0.0.1:{(tmp_path / 'my data/simulator.port').read_text().strip()}/control") as reply:
@@ -86,9 +85,10 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
 def test_children_end_when_their_supervisor_is_killed(standalone: Program) -> None:
     shop = f'platform = "woocommerce"\nurl = "http://127.0.0.1:{reserve_port()}"\nkey = "k"\nsecret = "s"\n'
-    (standalone.folder / "orderwright.toml").write_text(f"[shops.main]\n{shop}")
+    (standalone.folder / "orderwright.toml").write_text(f'alert_mail = "staff@shop.example"\n[shops.main]\n{shop}')
     with standalone.running("dev", "--workers", "1", "--headless", "--sync-shops", "--data-dir", "data") as dev:
-        await_that(lambda: len(roles(dev.process.pid)) == 9, within_s=60)
+        await_that(lambda: len(roles(dev.process.pid)) == 2, within_s=60)
+        dev.await_output("no alerts are sent: `alert_mail` needs a mail server")  # the other roles still start
         dev.await_output("the shop waits for its start date")
         role_pids = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}
         dev.process.kill()
