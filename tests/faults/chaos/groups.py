@@ -165,6 +165,13 @@ GROUPS: dict[str, InstallationFactory] = {
         )
     ),
     "database": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS), {"max_connections": "40"}),
+    "one_run": _on_pgmq(
+        DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, roles=["run-1"]), {"max_connections": "70"}
+    ),
+    "two_runs": _on_pgmq(
+        DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, roles=["run-1", "run-2"]),
+        {"max_connections": "70"},
+    ),
     "network": _on_pgmq(
         DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, behind_proxy=["worker-1", "relay"])
     ),

@@ -20,6 +20,7 @@ MODULES = (
     "workers",
     "poison",
     "database",
+    "one_process",
     "network",
     "broker",
     "gateway",

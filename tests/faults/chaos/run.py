@@ -156,12 +156,11 @@ class Run:
 
     def measure_takeover_s(self, victim: str, inject: Any, within_s: float = 30.0) -> float:
         """Inject a fault into a busy worker and return the seconds until it no longer owns any runs."""
-        ids = f"(SELECT id FROM holders WHERE name = '{victim}')"
-        held = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN {ids}"
+        name = f"worker@%:{self.shop.role(victim).pid}" if victim.startswith("run") else victim
+        ids = f"SELECT id FROM holders WHERE name LIKE '{name}'"
+        held = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN ({ids})"
         self.keep_busy(lambda: bool((rows := self.query(held)) and rows[0][0] >= 3))
-        owner_ids = ",".join(
-            str(owner_id) for (owner_id,) in self.query(f"SELECT id FROM holders WHERE name = '{victim}'")
-        )
+        owner_ids = ",".join(str(owner_id) for (owner_id,) in self.query(ids))
         still_owned = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN ({owner_ids})"
         inject()
         since = monotonic()

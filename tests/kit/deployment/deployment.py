@@ -140,6 +140,8 @@ class Deployment:
         arguments = [kind, "--name", name] if kind == "worker" else [kind]
         if kind == "web" and self.plan.services:
             arguments += ["--serve", "webhooks", "--port", str(self.plan.services.web_port)]
+        if kind == "run":
+            arguments += ["--port", "0"]
         environment = {**self._base, **extra_env}
         if name in self.plan.behind_proxy:
             environment |= self._through_proxies()
@@ -150,7 +152,8 @@ class Deployment:
         return next(role for role in self.roles if role.name == name)
 
     def workers(self) -> list[Role]:
-        return [role for role in self.roles if role.name.startswith("worker")]
+        """Return the processes that contain a worker."""
+        return [role for role in self.roles if role.name.startswith(("worker", "run"))]
 
     def watch(self) -> None:
         """Start the checker process that records state changes during the test."""

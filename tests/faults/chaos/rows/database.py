@@ -10,6 +10,7 @@ from tests.kit.waiting import await_that
 
 GROUP = "database"
 RESTART_ERRORS = ("error response during SSL exchange",)  # from libpq while the server starts or stops
+NO_CONNECTION_ERRORS = ("too many (clients|connections)", "FATAL")
 LAG = "SELECT coalesce(max(position), 0) - (SELECT coalesce(min(position), 0) FROM checkpoints) FROM events"
 
 PROJECTED_EVENT = """
@@ -79,13 +80,12 @@ def sigterm_without_database(run: Run) -> None:
             run.shop.role(name).start()
 
 
-@row(
-    "F21", "other clients use all database connections", group=GROUP, errors=("too many (clients|connections)", "FATAL")
-)
+@row("F21", "other clients use all database connections", group=GROUP, errors=NO_CONNECTION_ERRORS)
 def connections_exhausted(run: Run) -> None:
-    run.shop.role("worker-1").kill()
+    worker = run.shop.workers()[0]
+    worker.kill()
     with run.load(30), run.shop.cluster.connections_exhausted() as taken:
-        run.shop.role("worker-1").start()
+        worker.start()
         run.record_fault(taken)
         run.hold(2)
     run.notes.append("a worker started with no free connections")

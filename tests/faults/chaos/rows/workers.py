@@ -50,7 +50,7 @@ def at_random_times(run: Run) -> None:
     with run.load(60, seconds=3):
         for _ in range(6):
             run.hold(run.rng.uniform(0.2, 0.8))
-            run.kill(run.rng.choice(["worker-1", "worker-2"]))
+            run.kill(run.rng.choice(run.shop.workers()).name)
 
 
 @row("F5b", "kill -9 of a busy worker; another takes over before the lease expires", group=GROUP, level="N")
@@ -58,7 +58,8 @@ def liveness_lock_takeover(run: Run) -> None:
     run.shop.configure_simulator(latency={"fixed_ms": 400})
     with run.load(40):
         run.await_started(1)
-        took = run.measure_takeover_s("worker-1", lambda: run.kill("worker-1"))
+        victim = run.shop.workers()[0].name
+        took = run.measure_takeover_s(victim, lambda: run.kill(victim))
     assert took < LEASE_S - 0.5, f"taken over only after {took:.1f} s, so the liveness lock had no effect"
 
 
@@ -112,8 +113,9 @@ def frozen_past_its_lease(run: Run) -> None:
     run.shop.configure_simulator(latency={"fixed_ms": 300})
     with run.load(40):
         run.await_started(1)
-        frozen = run.shop.role("worker-1").pid
-        took = run.measure_takeover_s("worker-1", lambda: signals.freeze([frozen]), within_s=3 * LEASE_S)
+        victim = run.shop.workers()[0]
+        frozen = victim.pid
+        took = run.measure_takeover_s(victim.name, lambda: signals.freeze([frozen]), within_s=3 * LEASE_S)
         run.record_fault()
         run.await_closed(0.5)
         signals.thaw([frozen])
