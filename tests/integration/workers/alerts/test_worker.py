@@ -8,7 +8,7 @@ from email.message import EmailMessage
 import pytest
 
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.errors import Misconfigured
+from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
@@ -116,6 +116,23 @@ def test_worker_runs_until_stopped(database: str) -> None:
         ) as heartbeats:
             await_that(lambda: heartbeats.last() is True)
         assert len(scans) == 1
+
+
+def test_worker_is_ready_again_before_the_next_scan_once_the_database_is_back(database: str) -> None:
+    outages = [StoreUnavailable("connection refused")] * 2  # before and after the first scan
+    settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
+    with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
+
+        def leases(name):
+            if outages:
+                raise outages.pop()
+            return runtime.coordination.leases(name)
+
+        scan = ScanResult(alerts={}, complete=False)
+        with running(
+            lambda heartbeat: AlertWorker(runtime.alerts, leases, hour=7, run_scan=lambda: scan, heartbeat=heartbeat)
+        ) as heartbeats:
+            await_that(lambda: heartbeats.last() is True, within_s=20)
 
 
 @pytest.mark.parametrize(
