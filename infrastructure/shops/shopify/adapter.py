@@ -240,12 +240,12 @@ class ShopifyApi:
 
         # An order can be newer than its position in the search index, so resume at the oldest time of the page.
         return self._client.pages(
-            query, Page[_Listed], search(since), lambda page: search(min(order.updated_at for order in page))
+            query, _Listed, search(since), lambda page: search(min(order.updated_at for order in page))
         )
 
     @cached_property
     def _location(self) -> _Location:
-        active = [each for page in self._client.pages(_LOCATIONS, Page[_Location], "", lambda _: "") for each in page]
+        active = [each for page in self._client.pages(_LOCATIONS, _Location, "", lambda _: "") for each in page]
         wanted = self._settings.location.strip().casefold()
         found = [
             each

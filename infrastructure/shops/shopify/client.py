@@ -11,6 +11,7 @@ from urllib.parse import urlencode, urlsplit
 from uuid import uuid4
 
 import msgspec
+import structlog
 from msgspec import Meta, Struct, field
 from pydantic import SecretStr
 
@@ -22,6 +23,7 @@ from orderwright.infrastructure.gateways.response_classification import retry_af
 from orderwright.infrastructure.shops.platform import ShopContext
 
 T = TypeVar("T")
+log = structlog.get_logger()
 
 API_VERSION = "2026-10"
 MAX_COST = 1000
@@ -138,20 +140,26 @@ class Client:
         return self._costs.get(query)
 
     def pages(
-        self, query: str, expected: type[Page[T]], search: str, resume: Callable[[list[T]], str], **variables: str
+        self, query: str, node: type[T], search: str, resume: Callable[[list[T]], str], **variables: str
     ) -> Iterator[list[T]]:
         """Yield all pages of a search. At the paging limit, `resume` returns the search that continues after a page."""
-        after, count = None, 0
+        after = None
+        count = 0
         while True:
-            page = self.call(query, expected, {"search": search or None, "after": after, **variables})
-            yield page.nodes
+            page = self.call(query, Page[object], {"search": search or None, "after": after, **variables})
+            nodes = _valid_nodes(page.nodes, node)
+            yield nodes
             if not page.page_info.has_next_page:
                 return
-            after, count = next_cursor(page.page_info, after), count + len(page.nodes)
-            if count >= MAX_PAGED_OBJECTS:
-                if search == (search := resume(page.nodes)):
+            after = next_cursor(page.page_info, after)
+            count += len(page.nodes)
+            if count >= MAX_PAGED_OBJECTS and nodes:
+                resumed = resume(nodes)
+                if resumed == search:
                     raise Transient(f"Shopify cannot list more than {MAX_PAGED_OBJECTS} results for {search}")
-                after, count = None, 0
+                search = resumed
+                after = None
+                count = 0
 
     def _wait_s(self, query: str, size: int) -> float:
         if not (bucket := self._bucket):
@@ -222,6 +230,19 @@ def next_cursor(page: PageInfo, previous: str | None) -> str:
     if not page.end_cursor or page.end_cursor == previous:
         raise OutcomeUnknown("Shopify announced another page without a new cursor")
     return page.end_cursor
+
+
+def _valid_nodes(values: list[object], expected: type[T]) -> list[T]:
+    """Skip an invalid node, so that it cannot stop a listing. If a page has several and no valid one, raise."""
+    nodes = []
+    for value in values:
+        try:
+            nodes.append(parse(value, expected))
+        except OutcomeUnknown as error:
+            log.warning("skipped an entry of a list", reason=str(error))
+    if len(values) > 1 and not nodes:
+        raise OutcomeUnknown("Shopify's response lists only invalid entries")
+    return nodes
 
 
 def _text(secret: SecretStr | None) -> str:

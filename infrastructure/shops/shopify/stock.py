@@ -6,7 +6,7 @@ from uuid import uuid4
 from orderwright.application.imports.shopify_graphql import numeric_id
 from orderwright.application.shops.api import Product, StockResult
 from orderwright.domain.errors import Poison, Transient
-from orderwright.infrastructure.shops.shopify.client import PAGE_INFO, Client, Model, Page
+from orderwright.infrastructure.shops.shopify.client import PAGE_INFO, Client, Model
 
 _VARIANTS = f"""query($search: String, $after: String, $location: ID!) {{
     productVariants(first: 150, query: $search, after: $after, sortKey: ID) {{
@@ -76,7 +76,7 @@ def products(client: Client, location: str) -> Iterator[Product]:
     def resume(page: list[_Variant]) -> str:
         return f"id:>{numeric_id(page[-1].id)}"
 
-    for page in client.pages(_VARIANTS, Page[_Variant], "", resume, location=location):
+    for page in client.pages(_VARIANTS, _Variant, "", resume, location=location):
         for variant in page:
             item, is_on_sale = variant.inventory_item, variant.product.status in {"ACTIVE", "UNLISTED"}
             if is_on_sale and item.requires_shipping and not variant.requires_components:

@@ -1,7 +1,7 @@
 """Convert a WooCommerce order to a snapshot."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -13,7 +13,7 @@ from orderwright.application.imports.order_conversion import SkipReason
 from orderwright.application.imports.value_parsers import parse_currency, parse_quantity
 from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops.api import OrderSnapshot, Shipment
+from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.shop_connection import ShopLine, ShopStatus
 from orderwright.infrastructure.shops.woocommerce import shipments
@@ -27,7 +27,7 @@ META_KEYS = f"{REPORTED},_wcpay_mode,_fulfillment_status,_wc_shipment_tracking_i
 SUMMARY_FIELDS = "id,status,currency,total,payment_method,date_created_gmt,date_modified_gmt,date_paid_gmt,meta_data"
 FIELDS = (
     f"{SUMMARY_FIELDS},parent_id,shipping_total,shipping_tax,total_tax,billing,shipping,customer_note,line_items,"
-    "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed"
+    "shipping_lines,fee_lines,refunds,gift_cards,pw_gift_cards_redeemed,date_completed_gmt"
 )
 
 Related = Callable[[str], list[JsonObject]]
@@ -79,6 +79,7 @@ def snapshot(
         result = replace(result, reserved=_reserved(source, kinds))
         result = replace(result, **_lines_and_refunds(source, kinds, related))
         result = replace(result, shipments=[*result.shipments, *_staff_shipments(source, related)])
+        result = replace(result, counter_movements=list(_counter_movements(source, result, related)))
     except CommandRefused as error:
         exported.problem = error
         if status in {"open", "completed"}:  # otherwise the missing lines would look like an edit that removed them
@@ -158,6 +159,26 @@ def _staff_shipments(order: JsonObject, related: Related) -> list[Shipment]:
             found.append(Shipment(id="fulfillment"))
     found += map(shipments.from_tracking_item, meta.children("_wc_shipment_tracking_items"))
     return [shipment for shipment in found if shipment]
+
+
+def _counter_movements(order: JsonObject, read: OrderSnapshot, related: Related) -> Iterator[CounterMovement]:
+    """Yield the goods of a completed order that had no way to ship, and the restocks of any completed order."""
+    if not order.text("date_completed_gmt") or read.status == "ignored":
+        return
+    has_address = any(order.child(name).text("address_1", "address_2", "city") for name in ("shipping", "billing"))
+    is_counter_sale = not (has_address or order.array("shipping_lines") or read.shipments)
+    refunds = related("refunds") if read.restocked else []
+    restocked_at = max((_time(refund.text("date_created_gmt")) for refund in refunds), default=read.updated_at)
+    for line in read.lines:
+        name = f"{read.id}-{line.id}"
+        restocked = min(read.restocked.get(line.id, 0), line.quantity)
+        if is_counter_sale:
+            yield CounterMovement(name, line.sku, -line.quantity, read.created_at)
+        for unit in range(restocked):  # the shop records only their total, so each unit has its own ID
+            yield CounterMovement(f"{name}-{unit}", line.sku, 1, restocked_at, needs_count=not is_counter_sale)
+        if is_counter_sale and read.status == "cancelled" and line.quantity > restocked:  # which staff can undo
+            rest = line.quantity - restocked
+            yield CounterMovement(f"{name}-cancelled", line.sku, rest, read.updated_at, needs_count=True)
 
 
 def _reserved(order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> dict[str, int]:

@@ -9,11 +9,6 @@ from orderwright.commands import AdjustStock, CountStock
 from tests.kit.shop.connected import STAFF
 
 
-@pytest.fixture
-def platform():
-    return "shopify"
-
-
 only_shopify = pytest.mark.parametrize("platform", ["shopify"])
 
 
@@ -35,6 +30,7 @@ def count(shop, quantity, **arguments):
     shop.pipeline.client.execute(CountStock("MAIN", "CUP", quantity, **arguments))
 
 
+@pytest.mark.parametrize("platform", ["shopify", pytest.param("woocommerce", marks=pytest.mark.night)])
 def test_a_sale_is_deducted_once_across_a_restart_and_a_restore(connect):
     shop = open_shop(connect)
     before = shop.back_up()
@@ -62,6 +58,7 @@ def test_a_return_adds_only_the_units_that_were_restocked(connect):
     assert shop.problems() == []
 
 
+@only_shopify
 @pytest.mark.parametrize("is_entered_late", [False, True])
 def test_a_count_covers_the_sales_before_it_but_not_a_later_return(connect, is_entered_late):
     shop = open_shop(connect)
@@ -76,6 +73,7 @@ def test_a_count_covers_the_sales_before_it_but_not_a_later_return(connect, is_e
     assert on_sale(shop) == 16
 
 
+@only_shopify
 def test_a_sale_that_staff_may_have_written_off_is_listed_until_they_count(connect):
     shop = open_shop(connect)
     order = shop.fake.sell_at_counter({"CUP": 5})
@@ -88,6 +86,7 @@ def test_a_sale_that_staff_may_have_written_off_is_listed_until_they_count(conne
     assert shop.problems() == []
 
 
+@only_shopify
 def test_sales_before_the_connection_or_the_first_stock_are_not_deducted(connect):
     shop = open_shop(connect, start=False)
     shop.fake.sell_at_counter({"CUP": 5})
@@ -100,6 +99,7 @@ def test_sales_before_the_connection_or_the_first_stock_are_not_deducted(connect
     assert on_sale(shop, "JUG") == 7
 
 
+@only_shopify
 def test_a_sold_bundle_is_deducted_as_its_components_without_disturbing_a_parcel(connect):
     shop = open_shop(connect, settings=STAFF)
     parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="TEA", quantity=1)]
@@ -130,7 +130,6 @@ def test_goods_that_the_customer_carries_out_are_deducted_and_the_rest_ships(con
     assert shop.problems() == []
 
 
-@only_shopify
 def test_a_restock_of_an_order_that_was_never_imported_is_listed_until_staff_count(connect):
     shop = open_shop(connect, start=False)
     order = shop.fake.checkout({"CUP": 2})
@@ -142,6 +141,18 @@ def test_a_restock_of_an_order_that_was_never_imported_is_listed_until_staff_cou
     assert "1 x CUP restocked" in shop.problems(order)[0]
     count(shop, 21)
     assert on_sale(shop) == 21
+    assert shop.problems() == []
+
+
+@pytest.mark.parametrize("platform", ["woocommerce"])
+def test_a_cancelled_sale_is_listed_until_it_is_restored(connect):
+    shop = open_shop(connect)
+    order = shop.fake.sell_at_counter({"CUP": 5})
+    shop.fake.set_status(order, "cancelled")
+    assert on_sale(shop) == 15
+    assert "5 x CUP restocked" in shop.problems(order)[0]
+    shop.fake.set_status(order, "completed")
+    assert on_sale(shop) == 15
     assert shop.problems() == []
 
 

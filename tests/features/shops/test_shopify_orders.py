@@ -229,3 +229,36 @@ def test_the_delivery_method_decides_between_pickup_and_shipping(connect):
     assert [shop.view(order).placed.service for order in orders] == [service for *_, service in cases]
     [warning] = conversion_warnings(shop.connector.calls.api.read(orders)[orders[-1]], ImportOptions())
     assert "'Bicycle courier' is a local delivery" in warning
+
+
+def test_a_refund_of_one_unit_and_a_further_amount_holds_the_other_units(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order()
+    shop.fake.refund(order, {"TEA": 1}, amount=995)
+    shop.settle()
+    assert shop.unshipped(order) == {"CUP": 2}
+    assert shop.view(order).order.holds
+
+
+def test_nothing_is_owed_for_a_cancelled_order_with_cash_on_delivery(connect):
+    shop = connect(settings=STAFF, include_unpaid=True)
+    order = shop.order(paid=False)
+    shop.execute(CancelOrder, order)
+    shop.settle()
+    assert not any("is owed" in problem for problem in shop.problems(order))
+    shop.fake.cancel(order)
+    shop.settle()
+    assert shop.problems() == []
+
+
+def test_a_restock_of_a_shipped_unit_opens_a_return_and_changes_no_stock(connect):
+    shop = connect(publish_stock=True)
+    order = shop.order()
+    shop.settle()
+    shop.advance(600)
+    shop.fake.refund(order, {"CUP": 1, "TEA": 1})
+    shop.settle()
+    assert "return" in shop.problems(order)[0].lower()
+    assert shop.sql("SELECT type FROM events WHERE type IN ('StockAdjusted', 'ReturnRequested')") == [
+        ("ReturnRequested",)
+    ]

@@ -115,6 +115,21 @@ class FakeWooCommerce(FakeShop):
             self._set_status(order, "processing" if paid else "on-hold", "order.created")
             return str(number)
 
+    def sell_at_counter(self, units):
+        """Create a completed order without an address or a shipping method, as a point of sale does."""
+        with self.lock:
+            order = self.checkout(units)
+            found = self._order(order, "processing")
+            for name in ("billing", "shipping"):
+                found[name] = dict.fromkeys(found[name], "")
+            found |= {"shipping_lines": [], "shipping_total": "0.00", "shipping_tax": "0.00"}
+            found["total"] = _decimal(sum(self._prices[self._skus[sku]] * count for sku, count in units.items()))
+            self._set_status(found, "completed")
+            return order
+
+    def return_at_counter(self, order, units, *, restock=True):
+        self.refund(order, units, restock=restock)
+
     def pay(self, order):
         with self.lock:
             if self._order(order, "on-hold", "pending", "failed")["date_paid"]:
@@ -456,7 +471,7 @@ class FakeWooCommerce(FakeShop):
         return -sum(item["quantity"] for item in items if item["meta_data"][0]["value"] == str(line["id"]))
 
     def _add_refund(self, order, refund):
-        self.refunds[order["id"]].append(refund)
+        self.refunds[order["id"]].append(refund | self._date("created"))
         order["refunds"].insert(0, {"id": refund["id"], "reason": "", "total": f"-{refund['amount']}"})
 
     def _stock(self, product):
@@ -480,6 +495,8 @@ class FakeWooCommerce(FakeShop):
         elif status in {"cancelled", "pending"} and order.pop("_stock_reduced", False):
             for line in order["line_items"]:
                 self._reduce_to(line, 0)
+        if is_new and status == "completed":
+            order |= self._date("completed")
         pays = status == "completed" or (status == "processing" and order["payment_method"] != "cod")
         if pays and not order["date_paid"]:
             order |= self._date("paid")

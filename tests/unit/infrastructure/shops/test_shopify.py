@@ -222,6 +222,21 @@ def test_stock_is_compared_and_set_item_by_item(fake, connect, monkeypatch):
     assert (fake.available("CUP"), fake.available("S5")) == (9999, 7)
 
 
+def test_one_invalid_node_does_not_stop_a_listing(fake, connect):
+    def execute(query, variables):
+        response = FakeShopify.execute(fake, query, variables)
+        for name in response["data"].keys() & {"orders", "productVariants"}:
+            response["data"][name]["nodes"][0] = None
+        return response
+
+    api = connect()
+    since = fake.now - timedelta(seconds=1)
+    orders = {fake.checkout({"CUP": 1}) for _ in range(2)}
+    fake.execute = execute
+    assert set(listed(api.changes(since))) == orders  # the first through its fulfillment order
+    assert [product.sku for product in api.products()] == ["TEA"]
+
+
 def test_the_fake_enforces_the_rules_that_the_schema_cannot(fake):
     item = 'inventoryItemId: "1", locationId: "1", quantity: 1'
     stock = 'mutation {{ inventorySetQuantities(input: {{name: "on_hand", reason: "correction", quantities: [{{{}}}]}})'
