@@ -22,6 +22,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Component
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.streams import stock_stream
 
 RETRY_DELAY = timedelta(hours=1)
 
@@ -54,7 +55,8 @@ class CounterSales:
             except CommandRefused as refusal:
                 problem = f"has {description}, but {refusal.reason}"
                 row = replace(row, problem=f"Order {outcome.label} of the shop {self.name} {problem}")
-                outcome = replace(outcome, action="problem", detail=problem, delay=RETRY_DELAY)
+                delay = min(outcome.delay or RETRY_DELAY, RETRY_DELAY)
+                outcome = replace(outcome, action="problem", detail=problem, delay=delay)
                 unbooked[movement.sku] -= movement.quantity
                 continue
             if is_new:
@@ -82,23 +84,23 @@ class CounterSales:
 
         A warehouse that first had the SKU after the movement is left alone, because its opening stock covers that.
         """
+        if self.warehouse not in {"", *self.handler.warehouses}:
+            raise CommandRefused("the shop's setting counter_warehouse names no warehouse")
+        warehouses = {stock_stream(name, encode_id(movement.sku)): name for name in self.handler.warehouses}
+        stocked = [warehouses[stream] for stream in self.handler.store.stock.moved_by(warehouses, movement.at)]
         actor = f"shop:{self.name}"
         reason = f"order {order_id} in the shop"
         commands = [
-            _AdjustForCounter(warehouse, movement.sku, movement.quantity, reason=reason, movement=movement)
-            for warehouse in self.handler.warehouses
+            _AdjustForCounter(name, movement.sku, movement.quantity, reason=reason, movement=movement)
+            for name in stocked
         ]
-        if any(self.handler.stock_handler(actor=actor, key="", dry_run=True).booked(commands)):
+        allowed = [command for command in commands if self.warehouse in {"", command.warehouse}]
+        # A key applies to one warehouse, and the setting may have named another one before.
+        if not allowed or any(self.handler.stock_handler(actor=actor, key="", dry_run=True).booked(commands)):
             return False
-        allowed = {command.stream(): command for command in commands if self.warehouse in {"", command.warehouse}}
-        if not allowed:
-            raise CommandRefused("the shop's setting counter_warehouse names no warehouse")
-        stocked = self.handler.store.stock.moved_by(allowed, movement.at)
-        if len(stocked) > 1:
+        if len(allowed) > 1:
             raise CommandRefused("several warehouses have the SKU. Set the shop's counter_warehouse")
-        if not stocked:
-            return False
-        return self.handler.execute(allowed[stocked[0]], actor=actor, dry_run=self.dry_run).status is Status.APPLIED
+        return self.handler.execute(allowed[0], actor=actor, dry_run=self.dry_run).status is Status.APPLIED
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -16,7 +16,6 @@ from orderwright.infrastructure.shops.platform import ShopContext
 from orderwright.infrastructure.shops.shopify import stock
 from orderwright.infrastructure.shops.shopify.client import API_VERSION, PAGE_INFO, Client, Model, Page
 from orderwright.infrastructure.shops.shopify.order_queries import read_orders
-from orderwright.infrastructure.shops.shopify.platform import FULFILLMENT_ORDER_ID
 from orderwright.infrastructure.shops.shopify.snapshot import Assignment, Time, snapshot
 
 _LIST = f"""query($search: String, $after: String) {{
@@ -189,9 +188,9 @@ class ShopifyApi:
 
     def _order_id(self, key: str) -> str:
         """Look up the order if a webhook named only one of its fulfillment orders."""
-        if not FULFILLMENT_ORDER_ID.fullmatch(key):
+        if not key.startswith("gid://shopify/FulfillmentOrder/"):
             return key
-        part = self._client.call(_ORDER_OF_PART, dict[str, str] | None, {"id": key})  # type: ignore[arg-type, var-annotated]
+        part = self._client.call(_ORDER_OF_PART, dict[str, str] | None, {"id": key})  # type: ignore[arg-type]
         return numeric_id(part.get("orderId", "")) if part else ""
 
     def _fulfill(self, assignments: Sequence[Assignment], tracking: Mapping[str, str], *, notify: bool) -> None:

@@ -10,7 +10,7 @@ from orderwright.application.shops.api import ShopApi
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.shops.platform import Platform, ShopContext
 
-FULFILLMENT_ORDER_ID = re.compile(r"gid://shopify/FulfillmentOrder/[1-9][0-9]{0,19}")
+_FULFILLMENT_ORDER_ID = re.compile(r"gid://shopify/FulfillmentOrder/[1-9][0-9]{0,19}")
 _ORDER_ID = re.compile(r"(?:gid://shopify/Order/)?([1-9][0-9]{0,19})")
 
 
@@ -38,7 +38,7 @@ def _order_in_webhook(body: bytes) -> str:
         raise UndecodableMessage("the body of the webhook is not a JSON object")
     for name in ("fulfillment_order", "original_fulfillment_order"):
         part = payload.get(name)
-        if isinstance(part, dict) and FULFILLMENT_ORDER_ID.fullmatch(str(part.get("id"))):
+        if isinstance(part, dict) and _FULFILLMENT_ORDER_ID.fullmatch(str(part.get("id"))):
             return str(part["id"])
     parts = [payload, payload.get("order_edit"), payload.get("fulfillment_order")]
     candidates = [part.get("order_id") for part in parts if isinstance(part, dict)]

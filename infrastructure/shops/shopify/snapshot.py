@@ -324,11 +324,11 @@ class _ConnectedOrder(GraphqlOrder):
 
 
 def _delivery_methods(order: _Order, location: str) -> set[str]:
-    """Return the method types of the location's unfinished fulfillment orders, or else of its finished ones."""
+    """Return the method types of the location's unfinished fulfillment orders, or else that of its last one."""
     parts = [part for part in order.fulfillment_orders.nodes if part.ships_from(location)]
     parts = [part for part in parts if part.delivery_method != _DeliveryMethod("NONE")]
     unfinished = [part for part in parts if part.status not in _FINISHED]
-    return {part.delivery_method.method_type for part in unfinished or parts if part.delivery_method}
+    return {part.delivery_method.method_type for part in unfinished or parts[-1:] if part.delivery_method}
 
 
 def _lines_elsewhere(order: _Order, lines: dict[str, _Line], location: str, *, is_routed: bool) -> set[str]:

@@ -8,7 +8,6 @@ from orderwright.application.bundles.models import BundleComponent
 from orderwright.commands import AdjustStock, CountStock
 from tests.kit.shop.connected import STAFF
 
-
 only_shopify = pytest.mark.parametrize("platform", ["shopify"])
 
 

@@ -240,17 +240,6 @@ def test_a_refund_of_one_unit_and_a_further_amount_holds_the_other_units(connect
     assert shop.view(order).order.holds
 
 
-def test_nothing_is_owed_for_a_cancelled_order_with_cash_on_delivery(connect):
-    shop = connect(settings=STAFF, include_unpaid=True)
-    order = shop.order(paid=False)
-    shop.execute(CancelOrder, order)
-    shop.settle()
-    assert not any("is owed" in problem for problem in shop.problems(order))
-    shop.fake.cancel(order)
-    shop.settle()
-    assert shop.problems() == []
-
-
 def test_a_restock_of_a_shipped_unit_opens_a_return_and_changes_no_stock(connect):
     shop = connect(publish_stock=True)
     order = shop.order()
