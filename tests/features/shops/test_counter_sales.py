@@ -99,6 +99,7 @@ def test_sales_before_the_connection_or_the_first_stock_are_not_deducted(connect
 
 
 @only_shopify
+@pytest.mark.night
 def test_a_sold_bundle_is_deducted_as_its_components_without_disturbing_a_parcel(connect):
     shop = open_shop(connect, settings=STAFF)
     parts = [BundleComponent(sku="CUP", quantity=2), BundleComponent(sku="TEA", quantity=1)]
@@ -111,6 +112,7 @@ def test_a_sold_bundle_is_deducted_as_its_components_without_disturbing_a_parcel
 
 
 @only_shopify
+@pytest.mark.night
 def test_a_sale_beyond_the_recorded_stock_is_listed(connect):
     shop = open_shop(connect)
     shop.fake.variants["CUP"].on_hand = 30
@@ -144,6 +146,7 @@ def test_a_restock_of_an_order_that_was_never_imported_is_listed_until_staff_cou
 
 
 @pytest.mark.parametrize("platform", ["woocommerce"])
+@pytest.mark.night
 def test_a_cancelled_sale_is_listed_until_it_is_restored(connect):
     shop = open_shop(connect)
     order = shop.fake.sell_at_counter({"CUP": 5})
@@ -156,6 +159,7 @@ def test_a_cancelled_sale_is_listed_until_it_is_restored(connect):
 
 
 @only_shopify
+@pytest.mark.night
 def test_a_cancelled_fulfillment_puts_the_units_back(connect):
     shop = open_shop(connect)
     order = shop.fake.sell_at_counter({"CUP": 5})
@@ -166,6 +170,7 @@ def test_a_cancelled_fulfillment_puts_the_units_back(connect):
 
 
 @only_shopify
+@pytest.mark.night
 def test_a_setting_names_the_counters_warehouse_if_several_have_the_sku(connect):
     shop = open_shop(connect, settings={"warehouses": [{"id": "MAIN"}, {"id": "STORE"}]})
     shop.pipeline.receive_stock("CUP", 10, warehouse="STORE")

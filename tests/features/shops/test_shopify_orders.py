@@ -97,7 +97,7 @@ def test_a_shipped_order_is_listed_until_its_payment_is_captured(connect):
     assert shop.problems(order) == []
 
 
-@pytest.mark.parametrize("succeeds", [True, False])
+@pytest.mark.parametrize("succeeds", [True, pytest.param(False, marks=pytest.mark.night)])
 def test_a_pending_refund_is_named_and_read_again(connect, succeeds):
     shop = connect(settings=STAFF)
     order = shop.order()
@@ -115,7 +115,7 @@ def test_a_pending_refund_is_named_and_read_again(connect, succeeds):
     assert len(owed) == len(shop.problems(order)) == (0 if succeeds else 1)
 
 
-@pytest.mark.parametrize("is_included", [False, True])
+@pytest.mark.parametrize("is_included", [pytest.param(False, marks=pytest.mark.night), True])
 def test_a_setting_includes_test_orders(connect, is_included):
     shop = connect(**({"include_test_orders": True} if is_included else {}))
     order = shop.fake.checkout({"CUP": 1})
@@ -125,7 +125,7 @@ def test_a_setting_includes_test_orders(connect, is_included):
     assert any(finding.check == "test orders" for finding in shop.connector.calls.api.check()) == is_included
 
 
-@pytest.mark.parametrize("is_visible", [False, True])
+@pytest.mark.parametrize("is_visible", [False, pytest.param(True, marks=pytest.mark.night)])
 def test_our_part_ships_if_a_fulfillment_service_has_the_rest(connect, is_visible):
     shop = connect(settings=STAFF, publish_stock=True)
     add_poster(shop.fake, is_visible=is_visible)
@@ -144,6 +144,7 @@ def test_our_part_ships_if_a_fulfillment_service_has_the_rest(connect, is_visibl
     assert shop.problems() == []
 
 
+@pytest.mark.night
 def test_a_parcel_of_the_fulfillment_service_and_a_refund_of_our_part_are_no_conflict(connect):
     shop = connect(settings=STAFF)
     fake = shop.fake
@@ -174,6 +175,7 @@ def test_a_line_that_moves_to_another_location_holds_the_order_until_it_is_cance
     assert shop.fake.reports(order) == [(tracking, {"CUP": 2})]
 
 
+@pytest.mark.night
 def test_a_line_that_moves_here_after_the_import_is_listed(connect):
     shop = connect(settings=STAFF)
     order = shop.fake.checkout({"CUP": 2, "TEA": 1})
@@ -185,7 +187,7 @@ def test_a_line_that_moves_here_after_the_import_is_listed(connect):
     assert "now expects TEA to ship from here" in shop.problems(order)[0]
 
 
-@pytest.mark.parametrize("is_automatic", [False, True])
+@pytest.mark.parametrize("is_automatic", [False, pytest.param(True, marks=pytest.mark.night)])
 def test_virtual_lines_are_fulfilled_with_the_last_parcel(connect, is_automatic):
     shop = connect(settings=STAFF)
     fake = shop.fake
@@ -204,6 +206,7 @@ def test_virtual_lines_are_fulfilled_with_the_last_parcel(connect, is_automatic)
     assert shop.problems() == []
 
 
+@pytest.mark.night
 def test_a_gift_card_is_left_to_the_shops_staff(connect):
     shop = connect()
     shop.fake.add_product("CARD", stock=None, virtual=True)
