@@ -22,6 +22,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     external_service_conformance,
     health,
     incoming_stock,
+    init,
     jobs,
     leases,
     migrate,
@@ -86,6 +87,7 @@ PANELS = {
         "simulator",
     ),
     "Operate": (
+        "init",
         "migrate",
         "doctor",
         "health",

@@ -1,0 +1,180 @@
+"""`orderwright init`: write the settings file and the keys of a new installation."""
+
+import grp
+import os
+import secrets
+import shlex
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
+from orderwright.entrypoints.cli.exit_codes import Usage
+
+if TYPE_CHECKING:
+    from orderwright.application.settings.startup_settings import Settings
+
+Values = dict[str, Any]
+
+KEYS = ("master_key", "customer_link_keys")
+DESCRIPTIONS = {
+    "payment_service": "payment provider: stripe, or your own service's URL",
+    "carrier_service": "label provider: easypost, manual, or your own service's URL",
+    "warehouse_service": "who ships the parcels: manual (your staff), or your warehouse service's URL",
+    "risk_service": "fraud check besides the payment provider's: none, rules, or your own service's URL",
+    "mail_service": "mail server, without the password: smtps://USER@HOST, smtp://USER@HOST:587, or none",
+    "mail_from": "sender of emails, such as Shop <orders@shop.example>",
+    "alert_mail": "email address that receives alerts",
+    "customer_url": "public URL of the customer's page, such as https://orders.shop.example",
+    "time_zone": "the shop's time zone, such as America/New_York",
+    "ship_from": "sender address on labels by warehouse, as JSON",
+}
+OPTIONS = {
+    name: setting(f"--{name.replace('_', '-')}", str, description, f"ORDERWRIGHT_{name.upper()}")
+    for name, description in DESCRIPTIONS.items()
+}
+QUESTIONS = {
+    "database_url": "",
+    "payment_service": "stripe",
+    "warehouse_service": "manual",
+    "carrier_service": "easypost",
+    "risk_service": "none",
+    "mail_service": None,
+    "alert_mail": "",
+    "customer_url": "",
+    "time_zone": "UTC",
+}
+"""The settings to ask for, with their default answers. An answer leads to questions for the settings that it requires."""
+_DATABASE_QUESTION = "PostgreSQL URL; empty for an embedded development database"
+_ADDRESS_QUESTIONS = {
+    "name": None,
+    "street": None,
+    "city": None,
+    "region": "",
+    "postal_code": "",
+    "country": None,
+    "phone": "",
+}
+
+
+@command(app, "init", settings={**OPTIONS, **GATEWAY_OPTIONS})
+def init(
+    cli: Cli,
+    group: Annotated[str | None, typer.Option(help="system group that may also read the files")] = None,
+) -> None:
+    """Write a new settings file, a master key and a key for the links to the customer's page.
+
+    The file is `orderwright.toml`, or the one named by --config. Each secret gets its own file in the same directory,
+    which only you can read. The command never overwrites a file, and does not connect to any service.
+
+    In a terminal, it asks for the settings that you have not given. Otherwise, pass secrets in the environment, as in
+    ORDERWRIGHT_STRIPE_SECRET_KEY_FILE.
+    """
+    from orderwright.application.settings.new_settings_file import write_settings
+    from orderwright.application.settings.startup_settings import FILE, named_file
+
+    path = (named_file(cli.config) or Path(FILE)).absolute()
+    for target in (path, *(path.parent / name for name in KEYS)):
+        if os.path.lexists(target):
+            raise CommandRefused(
+                f"{target} exists, so nothing was written; edit the settings, or use another directory"
+            )
+    try:
+        group_id = grp.getgrnam(group).gr_gid if group else None
+    except KeyError:
+        raise Usage(f"--group {group!r}: there is no such group") from None
+
+    values = {name: secrets.token_urlsafe(32) for name in KEYS} | _given_values(cli)
+    if sys.stdin.isatty():
+        for name in QUESTIONS:
+            values = _ask_until_valid(cli, values, name)
+    _check(values)
+    for created in write_settings(path, values, group_id=group_id):
+        cli.echo(f"created {created}")
+
+    config = f" --config {shlex.quote(str(path))}" if cli.config else ""
+    cli.echo(f"\nCopy {path.parent / 'master_key'} to a safe place. Without it, customers' data cannot be decrypted.")
+    cli.echo("Continue with your installation guide (docs/operations/one-server.md), or run:")
+    for arguments in ("migrate up", "users add NAME --role administer", "doctor", "run"):
+        cli.echo(f"  orderwright {arguments}{config}")
+
+
+def _given_values(cli: Cli) -> Values:
+    """Return the flags, and those environment variables that set a secret or correspond to a flag."""
+    from orderwright.application.settings.startup_settings import is_secret, load
+
+    settings, origins = load(cli.flags, file=Path(os.devnull))
+    values = settings.model_dump(mode="json", include={*cli.flags, *OPTIONS, *GATEWAY_OPTIONS}, exclude_unset=True)
+    for name, origin in origins.items():
+        if origin != "default" and is_secret(name):
+            values[name] = getattr(settings, name).get_secret_value()
+    if origins["data_dir"] != "default":
+        values["data_dir"] = str(settings.data_dir.absolute())
+    return values
+
+
+def _ask_until_valid(cli: Cli, values: Values, name: str) -> Values:
+    """Return the values with `name` and all settings that they require. A wrong answer repeats these questions."""
+    from orderwright.entrypoints.bootstrap import missing_settings
+
+    # Leave out what later questions settle. The placeholder stands in for their services, and nothing connects to it.
+    later = list(QUESTIONS)[list(QUESTIONS).index(name) + 1 :]
+    known = {key: value for key, value in values.items() if key not in later}
+    known.setdefault("gateway_url", "http://127.0.0.1")
+    while True:
+        answers: Values = {}
+        if name not in values:
+            answers[name] = _ask(name, DESCRIPTIONS.get(name, _DATABASE_QUESTION), QUESTIONS[name])
+        try:
+            for missing in missing_settings(_validate(known | answers)):
+                if missing.name.startswith("ship_from."):
+                    answers["ship_from"] = values.get("ship_from", {}) | _ask_for_sender(cli, missing.name)
+                else:
+                    answers[missing.name] = _ask(missing.name, missing.choices, None)
+            _check(known | answers)
+        except Misconfigured as error:
+            if not any(answers.values()):
+                raise
+            cli.echo(str(error).replace(" (flag)", ""))
+        else:
+            return values | {key: answer for key, answer in answers.items() if answer}
+
+
+def _ask(name: str, description: str, default: str | None) -> str | None:
+    """Return the answer, or None if it is empty. Without a default, the question is repeated until it has an answer."""
+    from orderwright.application.settings.startup_settings import is_secret
+
+    hint = "; optional" if default == "" else ""
+    question = f"{name} ({description}{hint})"
+    answer = typer.prompt(question, default=default, show_default=bool(default), hide_input=is_secret(name), err=True)
+    return str(answer).strip() or None
+
+
+def _ask_for_sender(cli: Cli, name: str) -> Values:
+    warehouse = name.removeprefix("ship_from.")
+    cli.echo(f"Enter the sender's address on the labels of the warehouse {warehouse}.")
+    examples = {"region": "state or province, such as CA", "country": "two letters, such as US"}
+    address = {}
+    for field, default in _ADDRESS_QUESTIONS.items():
+        if answer := _ask(field, examples.get(field, "of the sender"), default):
+            address[field] = answer
+    return {warehouse: address}
+
+
+def _validate(values: Values) -> "Settings":
+    from orderwright.application.settings.startup_settings import load
+
+    return load(values, environment={}, file=Path(os.devnull))[0]
+
+
+def _check(values: Values) -> None:
+    """Raise `Misconfigured` if a required setting is missing or an adapter refuses its settings."""
+    from orderwright.entrypoints.bootstrap.external_services import Gateway
+
+    with ExitStack() as exit_stack:
+        Gateway(_validate(values), exit_stack).check_offline()

@@ -1,0 +1,131 @@
+"""`orderwright init`, and the message that lists the missing settings. These tests need no database."""
+
+import grp
+import json
+import os
+import re
+import stat
+from pathlib import Path
+
+import pytest
+
+from orderwright.application.settings.new_settings_file import write_settings
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.errors import Misconfigured
+from tests.kit.program import Program
+from tests.kit.servers.easypost import SENDER
+from tests.kit.terminal import answer_prompts, orderwright_command
+
+OFFLINE = ("--payment-service", "stripe", "--carrier-service", "manual", "--warehouse-service", "manual")
+OFFLINE += ("--mail-service", "none", "--risk-service", "none")
+PROVIDERS = {
+    "ORDERWRIGHT_PAYMENT_SERVICE": "stripe",
+    "ORDERWRIGHT_CARRIER_SERVICE": "easypost",
+    "ORDERWRIGHT_MAIL_SERVICE": "smtp://orders@127.0.0.1:9",
+    "ORDERWRIGHT_CUSTOMER_URL": "https://orders.shop.example",
+}
+MISSING = ["risk_service", "stripe_secret_key", "easypost_api_key", "warehouse_service", "ship_from.MAIN"]
+MISSING += ["mail_from", "mail_password"]
+
+
+@pytest.fixture
+def program(tmp_path):
+    return Program(tmp_path, {"ORDERWRIGHT_STRIPE_SECRET_KEY": "sk_test_hunter2"})
+
+
+def modes(directory: Path) -> dict[str, int]:
+    return {file.name: stat.S_IMODE(file.stat().st_mode) for file in directory.glob("*")}
+
+
+def test_flags_become_a_settings_file_and_secrets_become_private_files(program, tmp_path):
+    path = tmp_path / "new" / "shop.toml"
+    sender = {**SENDER, "name": 'Tee "Süd" \\ Co', "tax_ids": [{"type": "VAT", "number": "1", "country": "DE"}]}
+    result = program.call("init", *OFFLINE, "--config", str(path), "--ship-from", json.dumps({"A.1": sender}))
+    assert result.code == 0, result.err
+    assert modes(path.parent) == dict.fromkeys(
+        ["shop.toml", "master_key", "customer_link_keys", "stripe_secret_key"], 0o600
+    )
+    settings, _ = load(environment={}, file=path)
+    assert settings.stripe_secret_key.get_secret_value() == "sk_test_hunter2"
+    assert settings.ship_from["A.1"].model_dump(mode="json", exclude_unset=True) == sender
+    master_key = settings.master_key.get_secret_value()
+    assert len(master_key) >= 32
+    assert master_key != settings.customer_link_keys.get_secret_value()
+    assert not re.search(f"hunter2|{master_key}", path.read_text() + result.out + result.err)
+    assert f"orderwright migrate up --config {path}" in result.err
+
+
+def test_a_named_group_may_read_the_files(program, tmp_path):
+    group = grp.getgrgid(os.getgid()).gr_name
+    assert program.call("init", *OFFLINE, "--group", group, "--config", "new/shop.toml").code == 0
+    assert set(modes(tmp_path / "new").values()) == {0o640}
+
+
+@pytest.mark.parametrize("name", ["shop.toml", "master_key", "stripe_secret_key"])
+def test_an_existing_file_is_kept_and_no_other_is_left(program, tmp_path, name):
+    existing = tmp_path / "new" / name
+    existing.parent.mkdir()
+    existing.write_text("mine")
+    result = program.call("init", *OFFLINE, "--config", "new/shop.toml")
+    assert result.code != 0
+    assert str(existing) in result.err
+    assert {file.name: file.read_text() for file in existing.parent.iterdir()} == {name: "mine"}
+
+
+def test_files_that_cannot_be_read_back_are_removed(tmp_path):
+    with pytest.raises(Misconfigured):
+        write_settings(tmp_path / "shop.toml", {"master_key": "k" * 32, "mail_password": "a\tb"})
+    assert modes(tmp_path) == {}
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        (("--mail-service", "smtps://me:hunter2@127.0.0.1", "--mail-from", "a@shop.example"), "must not contain"),
+        (("--database-url", "postgresql://me:hunter2@127.0.0.1/shop"), "contains a password"),
+        (("--alert-mail", "staff@shop.example"), "needs an SMTP server"),
+        (("--carrier-service", "ups"), "easypost, manual"),
+        (("--group", "no such group"), "no such group"),
+    ],
+)
+def test_nothing_is_written_for_a_wrong_flag(program, tmp_path, arguments, problem):
+    result = program.call("init", *OFFLINE, *arguments, "--config", "new/shop.toml")
+    assert result.code != 0
+    assert problem in result.err
+    assert "hunter2" not in result.err
+    assert not (tmp_path / "new").exists()
+
+
+@pytest.mark.process
+def test_a_terminal_asks_again_after_a_wrong_answer_and_shows_no_secret(tmp_path):
+    answers = [
+        ("database_url", "postgresql://me:hunter2@127.0.0.1/shop"),
+        ("payment_service", ""),
+        ("stripe_secret_key", "pk_test_hunter2"),
+        ("payment_service", ""),
+        ("stripe_secret_key", "sk_test_hunter2"),
+        ("warehouse_service", ""),
+        ("carrier_service", "manual"),
+        ("mail_service", "none"),
+        ("alert_mail", ""),
+        ("customer_url", "orders.shop.example"),
+        ("customer_url", "https://orders.shop.example"),
+        ("time_zone", ""),
+    ]
+    screen = answer_prompts(orderwright_command("init", "--risk-service", "rules"), answers, cwd=tmp_path)
+    assert "it must start with sk_live_" in screen
+    assert "hunter2" not in screen + (tmp_path / "orderwright.toml").read_text()
+    settings, _ = load(environment={}, file=tmp_path / "orderwright.toml")
+    assert settings.stripe_secret_key.get_secret_value() == "sk_test_hunter2"
+    assert (settings.risk_service, settings.customer_url) == ("rules", "https://orders.shop.example")
+
+
+def test_init_worker_and_doctor_each_list_all_missing_settings_in_one_message(tmp_path):
+    program = Program(tmp_path, {**PROVIDERS, "DATABASE_URL": "host=127.0.0.1 port=9"})
+    for command, keys in (("init", []), ("worker", ["customer_link_keys", "master_key"])):
+        result = program.call(command)
+        assert result.code == 3
+        assert re.findall(r"(?m)^  ([\w.]+) \(", result.err) == MISSING + keys
+        assert "risk_service (none, rules, " in result.err
+    [finding] = [row for row in program.call("doctor", "--json").json() if row["check"] == "required settings"]
+    assert re.findall(r"[:;] ([\w.]+) \(", finding["why"]) == [*MISSING, "customer_link_keys", "master_key"]
