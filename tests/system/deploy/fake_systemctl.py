@@ -134,7 +134,7 @@ def run(unit: Unit, command: str) -> int:
             group=user.pw_gid,
             extra_groups=os.getgrouplist(user.pw_name, user.pw_gid),
         )
-    if unit.value_of("Service.Type", "simple") == "simple" and command in commands(unit, "ExecStart"):
+    if unit.value_of("Service.Type", "simple") in {"simple", "notify"} and command in commands(unit, "ExecStart"):
         mark_active(unit, process.pid)
         return 0
     code = process.wait()

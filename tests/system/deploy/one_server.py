@@ -12,38 +12,90 @@ from tests.kit.waiting import await_that
 from tests.system.deploy.sandbox import Sandbox
 
 GUIDE = Page("docs/operations/one-server.md")
+BACKUP_GUIDE = Page("docs/operations/backup.md")
+MONITORING = Page("docs/operations/monitoring.md")
+PROCESSES = Page("docs/operations/processes.md")
+UPGRADE_GUIDE = Page("docs/operations/upgrade.md")
 PROGRAM = "/opt/orderwright/current/bin/orderwright"
 GATEWAY = "http://127.0.0.1:8077"
 ORDERWRIGHT = "sudo -u orderwright orderwright"
+PROVIDER_URLS = "/run/provider-urls"
+CERTIFICATE_AUTHORITY = "/tmp/caddy/pki/authorities/local/root.crt"
+LOCAL_CADDY = """{
+    admin off
+    default_bind 127.0.0.1
+    local_certs
+    skip_install_trust
+    storage file_system /tmp/caddy
+}
+"""
 
 
 def prepare(sandbox: Sandbox) -> str:
-    """Emulate a fresh Debian with fake downloads, email and external services. Return the PostgreSQL version."""
-    for name in ("apt", "git"):
+    """Emulate a fresh Debian after `apt install` and `git clone`. Return the PostgreSQL version.
+
+    The release is this test environment, and the host names resolve to 127.0.0.1.
+    """
+    for name in ("apt", "git", "journalctl"):
         sandbox.write(f"/usr/local/bin/{name}", "#!/bin/sh\n")
     sandbox.write("/tmp/alarms", "")
     sandbox.write("/usr/local/bin/mail", '#!/bin/sh\necho "${2%% *}" >>/tmp/alarms\n')
-    sandbox.write("/usr/local/bin/journalctl", "#!/bin/sh\n")
     source = "/opt/orderwright/source/deploy"
     sandbox.run_script(f"mkdir -p /opt/orderwright/source /opt/orderwright/now/bin && cp -r {ROOT}/deploy {source}")
     sandbox.write(f"{source}/release.sh", "#!/bin/sh\necho /opt/orderwright/now\n")
-    sandbox.run_script(f"ln -s {Path(sys.executable).with_name('orderwright')} /opt/orderwright/now/bin/")
+    sandbox.write(PROVIDER_URLS, "")
+    program = Path(sys.executable).with_name("orderwright")
+    sandbox.write("/opt/orderwright/now/bin/orderwright", f'#!/bin/sh\n. {PROVIDER_URLS}\nexec {program} "$@"\n')
+    sandbox.write("/etc/caddy/Caddyfile", LOCAL_CADDY + sandbox.run_script("cat /etc/caddy/Caddyfile"))
+    sandbox.write("/root/.curlrc", f"cacert = {CERTIFICATE_AUTHORITY}\n")
     version = sandbox.run_script("ls /usr/lib/postgresql | sort -n | tail -n 1").strip()
     sandbox.run_script(f"""
         chmod 666 /tmp/alarms
+        echo 127.0.0.1 localhost admin.shop.example orders.shop.example >/etc/hosts
+        echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start  # in the sandbox's network, for Caddy
         if [ -e /etc/postgresql/{version}/main ]; then pg_dropcluster {version} main; fi
         pg_createcluster {version} main --port 5432 -- --no-sync
         systemctl start postgresql@{version}-main
         sudo -u postgres psql -c "ALTER SYSTEM SET checkpoint_completion_target = 0"
-        setsid {PROGRAM.replace("current", "now")} simulator --port 8077 --ledger /srv/ledger.db >/dev/null 2>&1 &
     """)
     return version
+
+
+def start_fake_providers(sandbox: Sandbox) -> None:
+    """Start the Stripe and EasyPost fakes and an SMTP server in the sandbox."""
+    module = "tests.system.deploy.fake_providers"
+    sandbox.run_script(f"cd {ROOT}; setsid {sys.executable} -m {module} {PROVIDER_URLS} >/run/log-fakes 2>&1 &")
+    await_that(
+        lambda: sandbox.run_script(f"cat {PROVIDER_URLS}"),
+        lambda: sandbox.run_script("cat /run/log-fakes"),
+        within_s=60,
+    )
+
+
+def install_separate_processes(sandbox: Sandbox) -> str:
+    """Install a server with a unit for each role and simulated services. Return the PostgreSQL version."""
+    version = prepare(sandbox)
+    simulator = "/opt/orderwright/now/bin/orderwright simulator --port 8077 --ledger /srv/ledger.db"
+    sandbox.run_script(f"setsid {simulator} >/dev/null 2>&1 &")
+    run_section(sandbox, "Install", version)
+    [settings] = GUIDE.shell_blocks_under("Settings")
+    sandbox.run_script(settings.replace("orderwright init", f"orderwright init --gateway-url {GATEWAY}"))
+    run_section(sandbox, "Alerts for failed units", version, MONITORING)
+    [start] = GUIDE.shell_blocks_under("Start")
+    sandbox.run_script(for_version(start.partition(ORDERWRIGHT)[0], version))
+    run_section(sandbox, "Use systemd", version, PROCESSES)
+    return version
+
+
+def for_version(script: str, version: str) -> str:
+    """Put the installed PostgreSQL version in place of Debian 12's."""
+    return re.sub(r"\b15(?=[- /]main)", version, script)
 
 
 def run_section(sandbox: Sandbox, title: str, version: str, page: Page = GUIDE) -> None:
     """Run the commands in one section of a guide."""
     for block in page.shell_blocks_under(title):
-        sandbox.run_script(re.sub(r"\b15(?=[- /]main)", version, block).replace("https://YOUR-GATEWAY", GATEWAY))
+        sandbox.run_script(for_version(block, version))
 
 
 def submit(sandbox: Sandbox, numbers: range) -> None:
@@ -71,3 +123,25 @@ def is_streamed(sandbox: Sandbox) -> bool:
     now = sandbox.run_script(f"sudo -u postgres psql -XAtc '{query}'").strip()
     reached = f"SELECT flush_lsn >= '{now}' FROM pg_stat_replication WHERE application_name = 'pg_receivewal'"
     return sandbox.run_script(f'sudo -u postgres psql -XAtc "{reached}"').strip() == "t"
+
+
+def destroy(sandbox: Sandbox, version: str) -> None:
+    """Simulate a power failure with disk loss: kill PostgreSQL and the WAL receiver, and delete the data."""
+    data = f"/var/lib/postgresql/{version}/main"
+    sandbox.run_script(
+        f"kill -9 $(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -rf {data}/base"
+    )
+
+
+def restore(sandbox: Sandbox, version: str) -> None:
+    """Follow the backup guide, up to the start of the services."""
+    for title in ("Single-server backup", "Single-server restore"):
+        run_section(sandbox, title, version, BACKUP_GUIDE)
+    sandbox.run_script(BACKUP_GUIDE.shell_blocks_under("After a restore")[0].replace("orderwright", ORDERWRIGHT))
+
+
+def written_directories(sandbox: Sandbox) -> set[str]:
+    """Return the directories that the roles wrote to. Their units allow only the state directory."""
+    user = int(sandbox.run_script("id -u orderwright"))
+    files = [file for file in sandbox.changed.rglob("*") if file.is_file() and file.lstat().st_uid == user]
+    return {str(Path("/", file.relative_to(sandbox.changed)).parent) for file in files}

@@ -15,7 +15,7 @@ from typing import Self
 from tests.kit.paths import ROOT
 
 FAKE_SYSTEMCTL = Path(__file__).parent / "fake_systemctl.py"
-REQUIRED_PROGRAMS = ("setpriv", "unshare", "nsenter", "ip", "runuser", "pg_backupcluster", "systemd-analyze")
+REQUIRED_PROGRAMS = ("setpriv", "unshare", "nsenter", "ip", "runuser", "pg_backupcluster", "systemd-analyze", "caddy")
 NAMESPACES = (
     *("setpriv", "--pdeathsig=KILL"),  # the sandbox exits with its parent
     *("unshare", "--mount", "--pid", "--net", "--ipc", "--fork", "--kill-child"),
@@ -37,10 +37,12 @@ echo ready
 exec chroot . env --ignore-signal=CHLD sleep infinity
 """
 SUDO = """#!/bin/sh
+if [ "$1" = -u ] && [ "$3" = -g ]; then user=$2 group=$4; shift 4; exec runuser -u "$user" -g "$group" -- "$@"; fi
 if [ "$1" = -u ]; then user=$2; shift 2; exec runuser -u "$user" -- "$@"; fi
 exec "$@"
 """
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+ENVIRONMENT = {"PATH": PATH, "HOME": "/root", "LANG": "C.UTF-8", "NO_COLOR": "1"}
 
 
 def unavailable_reason() -> str:
@@ -49,7 +51,7 @@ def unavailable_reason() -> str:
         return "the sandbox requires root"
     missing = [name for name in REQUIRED_PROGRAMS if shutil.which(name, path=PATH) is None]
     if missing:
-        return f"not installed: {', '.join(missing)} (Debian: apt install postgresql systemd)"
+        return f"not installed: {', '.join(missing)} (Debian: apt install caddy postgresql systemd)"
     probe = [*NAMESPACES, "mount", "-t", "tmpfs", "tmpfs", "/mnt"]
     if subprocess.run(probe, capture_output=True, check=False, timeout=10).returncode != 0:
         return "this system does not allow namespaces or mounts inside them"
@@ -99,22 +101,16 @@ class Sandbox:
         """Create an executable file."""
         self.run_script(f'cat >"{path}" && chmod 755 "{path}"', stdin=text)
 
+    def command(self, script: str) -> list[str]:
+        """Return the host's command that runs a shell script in the sandbox as root."""
+        enter = ["nsenter", f"--target={self._init_pid}", "--all", "--root", "--wd"]
+        return [*enter, "bash", "-euo", "pipefail", "-c", script]
+
     def run_script(self, script: str, *, stdin: str = "", within_s: float = 180, code: int = 0) -> str:
         """Run a shell script as root and return its output. Fail the test unless it exits with `code`."""
         result = subprocess.run(
-            [
-                "nsenter",
-                f"--target={self._init_pid}",
-                "--all",
-                "--root",
-                "--wd",
-                "bash",
-                "-euo",
-                "pipefail",
-                "-c",
-                script,
-            ],
-            env={"PATH": PATH, "HOME": "/root", "LANG": "C.UTF-8", "NO_COLOR": "1"},
+            self.command(script),
+            env=ENVIRONMENT,
             input=stdin,
             capture_output=True,
             text=True,

@@ -10,7 +10,8 @@ from tests.kit.docs.page import Page
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
-RUNNING = Page("docs/operations/one-server.md")
+RUNNING = Page("docs/operations/processes.md")
+POSTGRES = Page("docs/operations/postgres.md")
 LIFECYCLE = Page("docs/design/order-lifecycle.md")
 ORDERS = Page("docs/how-to/manage-orders.md")
 RUNBOOK = Page("docs/operations/runbook.md")
@@ -26,7 +27,8 @@ PAGES = [
 def test_documented_commands_succeed_and_produce_the_documented_events(
     tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
 ) -> None:
-    start, stop, migrate = RUNNING.shell_blocks_under("Run the pipeline")
+    start, stop = RUNNING.shell_blocks_under("Run the pipeline")
+    [migrate] = POSTGRES.shell_blocks_under("Choose a database")
     with command_runner(tmp_path, make_postgres().start().dsn) as runner:
         runner.run(migrate)
         runner.run(start.replace("8077", str(reserve_port())))

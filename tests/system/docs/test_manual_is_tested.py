@@ -66,15 +66,17 @@ TESTED = {
         "faults/drill/postgres.py",
         "system/docs/test_etcd.py",
     ),
-    "docs/operations/containers.md": (6, "system/docs/test_containers.py"),
-    "docs/operations/one-server.md": (
-        12,
+    "docs/operations/containers.md": (7, "system/docs/test_containers.py", "system/deploy/test_one_process_compose.py"),
+    "docs/operations/monitoring.md": (1, "system/deploy/test_one_server.py"),
+    "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py"),
+    "docs/operations/processes.md": (
+        4,
         "system/deploy/test_one_server.py",
         "system/docs/test_one_server_operations.py",
         "system/docs/test_how_to_guides.py",
     ),
     "docs/operations/personal-data.md": (9, "integration/application/privacy/test_manual.py"),
-    "docs/operations/postgres.md": (4, "system/docs/test_postgres.py"),
+    "docs/operations/postgres.md": (5, "system/docs/test_postgres.py", "system/docs/test_how_to_guides.py"),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
     "docs/operations/scaling.md": (5, "system/docs/test_projections.py", "system/docs/test_settings.py"),
@@ -114,13 +116,15 @@ NOT_RUN = {
     },
     "docs/operations/runbook.md": {
         "systemctl --failed": "needs a running systemd",
-        "journalctl --unit 'orderwright@*'": "needs a running systemd",
+        "journalctl --unit 'orderwright*'": "needs a running systemd",
     },
     "docs/reliability.md": {"make chaos": "is itself a test harness"},
 }
 
 CLI = typer.main.get_command(app)
-INVOCATION = re.compile(r"(?m)(?:^\s*|\$\(|sudo -u \w+ |[A-Z_]+=\S+ |xargs .*)orderwright (.*?)(?= [|&<>;]|\)|$)")
+INVOCATION = re.compile(
+    r"(?m)(?:^\s*|\$\(|sudo (?:-[ug] \w+ )*+|[A-Z_]+=\S+ |xargs .*)orderwright (.*?)(?= [|&<>;]|\)|$)"
+)
 PLACEHOLDER = re.compile(r"\b(?:ID|N|FILE|REASON|SERVICE|POSITION|VERSION|DAYS|NUMBER|TYPE|URL)\b|\.\.\.|\$")
 
 

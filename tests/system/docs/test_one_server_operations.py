@@ -8,18 +8,18 @@ from tests.kit.docs.page import Page
 from tests.kit.program import order_line
 from tests.kit.waiting import await_that
 from tests.system.deploy.one_server import (
-    GUIDE,
+    MONITORING,
     ORDERWRIGHT,
+    PROCESSES,
     await_closed_orders,
+    install_separate_processes,
     is_streamed,
-    prepare,
-    run_section,
     submit,
 )
 from tests.system.deploy.sandbox import Sandbox, unavailable_reason
 
 UPGRADE = Page("docs/operations/upgrade.md")
-MONITORING = Page("docs/operations/monitoring.md")
+POSTGRES = Page("docs/operations/postgres.md")
 RUNBOOK = Page("docs/operations/runbook.md")
 SETTINGS = "/etc/orderwright/orderwright.toml"
 
@@ -40,14 +40,11 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         def await_response(url, text):
             await_that(lambda: text in shell(f"curl -sL {url} || true"), url, within_s=60, interval_s=0.5)
 
-        version = prepare(sandbox)
-        for title in ("Install", "Settings", "Database", "Start"):
-            run_section(sandbox, title, version)
-        assert "orderwright.toml" in shell(GUIDE.span(f"{ORDERWRIGHT} config show"))
+        version = install_separate_processes(sandbox)
         submit(sandbox, range(1))
 
-        shell("sudo -u postgres psql --set ON_ERROR_STOP=1", stdin=GUIDE.blocks("sql")[0])
-        shell(GUIDE.span("sudo usermod"))
+        shell("sudo -u postgres psql --set ON_ERROR_STOP=1", stdin=POSTGRES.span("CREATE ROLE"))
+        shell(POSTGRES.span("sudo usermod"))
         application = "import sys; from orderwright import Client; Client.connect().submit(sys.stdin.read())"
         shell(
             f"sudo -u www-data env ORDERWRIGHT_CONFIG={SETTINGS} {sys.executable} -c '{application}'",
@@ -55,20 +52,21 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         )
         await_closed_orders(sandbox, 2)
 
-        [unit] = GUIDE.blocks("ini")
+        [unit] = PROCESSES.blocks("ini")
         override("orderwright@worker2.service", unit)
-        shell(GUIDE.span("sudo systemctl enable --now orderwright@worker2"))
+        shell(PROCESSES.span("sudo systemctl enable --now orderwright@worker2"))
         await_that(lambda: "registered" in shell("cat /run/log-orderwright@worker2.service"), within_s=60)
-        shell(GUIDE.span(f"{ORDERWRIGHT} users add"), stdin="a long test password\n")
-        override("orderwright@web.service", unit.replace("orderwright worker", GUIDE.span("orderwright web")))
+        shell(f"{ORDERWRIGHT} users add ada", stdin="a long test password\n")
+        override("orderwright@web.service", unit.replace("orderwright worker", PROCESSES.span("orderwright web")))
         shell("systemctl enable --now orderwright@web.service orderwright@api.service")
         await_response("http://127.0.0.1:8080/", "Sign in")
         await_response("http://127.0.0.1:8081/api/v1/openapi.json", "openapi")
 
         shell(f"cat >>{SETTINGS}", stdin=f"{MONITORING.span('metrics_address =')}\n")
         [upgrade] = UPGRADE.shell_blocks_under("Upgrade one server")
-        rolling = upgrade.replace("sudo systemctl stop orderwright.target\n", "")  # as described for several servers
-        shell(rolling.replace("sudo systemctl start orderwright.target", UPGRADE.span("sudo systemctl restart")))
+        rolling = upgrade.replace('sudo systemctl stop "$unit"\n', "")  # as described for several servers
+        rolling = rolling.replace("unit=orderwright.service", "unit=orderwright.target")
+        shell(rolling.replace('sudo systemctl start "$unit"', UPGRADE.span("sudo systemctl restart")))
         shell(MONITORING.span("systemctl enable"))
         await_response("http://127.0.0.1:9460/metrics", "orderwright_database_up 1")
         await_response("http://127.0.0.1:9461/metrics", "orderwright_heartbeat_age_seconds")
@@ -85,5 +83,5 @@ def test_an_installed_server_is_extended_upgraded_and_repaired(tmp_path):
         shell(
             f"cat >>{SETTINGS}", stdin=f'{alerts}mail_service = "smtp://127.0.0.1:25"\nmail_from = "a@shop.example"\n'
         )
-        shell(GUIDE.console_commands()[0])
+        shell(PROCESSES.console_commands()[0])
         await_that(lambda: shell("ls /run/orderwright/watch"), lambda: shell("cat /run/log-*watch*"), within_s=60)
