@@ -178,7 +178,7 @@ def over_https(sandbox):
         for name, value in request.headers:
             command += ["--header", f"{name}: {value}"]
         if request.method == "POST":
-            command += ["--data-binary", request.get_data(as_text=True)]
+            command += ["--header", f"Origin: https://{STAFF}", "--data-binary", request.get_data(as_text=True)]
         command.append(request.url.replace("http://", "https://", 1))
         status, *lines = sandbox.run_script(f": >/run/body; {shlex.join(command)}").strip().splitlines()
         response = Response(status=int(status.split()[1]), headers=[tuple(line.split(": ", 1)) for line in lines])
