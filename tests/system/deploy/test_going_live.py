@@ -193,7 +193,7 @@ def link_in_shipping_email(sandbox):
     find = f"grep -l '^To: .*you@example.com' {MAILDIR}/new/*"
     await_that(lambda: sandbox.run_script(f"{find} || true"), within_s=30, interval_s=0.3)
     message = email.message_from_string(sandbox.run_script(f"cat $({find})"), policy=default)
-    assert "shipped" in message["Subject"]
+    assert "on its way" in message["Subject"]
     return re.search(r"https://orders\.shop\.example/\S+", message.get_body(("plain",)).get_content())[0]
 
 
