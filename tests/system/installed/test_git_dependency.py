@@ -17,7 +17,8 @@ def test_the_system_pip_installs_the_documented_requirement(tmp_path):
     """To stay offline, the build backend and the dependencies come from the test environment."""
     [requirement] = [text for text in Page("docs/how-to/python-client.md").blocks("text") if "git+" in text]
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT, text=True).strip()
-    requirement = requirement.replace("https://YOUR-HOST/orderwright.git", ROOT.as_uri()).replace("COMMIT", commit)
+    url = ROOT.as_uri().replace("file://", "file://localhost")  # pip 23 refuses a URL without a host
+    requirement = requirement.replace("https://YOUR-HOST/orderwright.git", url).replace("COMMIT", commit)
     (tmp_path / "requirements.txt").write_text(requirement)
     if subprocess.run([SYSTEM_PYTHON, "-m", "venv", "venv"], cwd=tmp_path, check=False).returncode:
         pytest.skip("the system's Python cannot create a virtual environment")
