@@ -8,11 +8,13 @@ exits.
     child.kill(); child.wait(5)  # as with subprocess.Popen
 """
 
+import atexit
 import faulthandler
 import gc
 import importlib
 import json
 import os
+import runpy
 import selectors
 import signal
 import socket
@@ -21,18 +23,22 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Mapping, Sequence
+import tracemalloc
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from queue import Empty, SimpleQueue
 from typing import Any
 
-from tests.kit.faults.clocks import CLOCK_ENV, SKEW_ENV, follow, skew_time
-from tests.kit.faults.network_namespace import NAMESPACE_ENV, enter
 from tests.kit.paths import ROOT
 
 START_TIMEOUT_S = 60.0
+MAX_STDIN_BYTES = 4096  # every pipe holds this much without a reader
+PEAK_MEMORY_ENV = "TEST_PEAK_MEMORY_FILE"
+"""A child writes to this file, when it exits, the most bytes that its Python objects have taken at one time."""
+SIMULATOR = "orderwright.infrastructure.simulator"
+"""As the first argument, this runs the simulator's own command instead of the CLI."""
 PRELOADED = (
     "orderwright.application.doctor",
     "orderwright.application.engine.job_queue_repair",
@@ -48,6 +54,8 @@ PRELOADED = (
     "orderwright.workers.intake.consumer",
     "rich.progress",
     "tests.kit.checker.observer",
+    "tests.kit.faults.clocks",
+    "tests.kit.faults.network_namespace",
 )
 """The CLI imports these lazily. A child that had to import them would spend part of a test's time limit on it."""
 
@@ -84,16 +92,21 @@ class Child:
 
 
 class ForkServer:
-    """A thread-safe handle to a fork server process. `code` is a copy of the product to run instead of this one."""
+    """A thread-safe handle to a fork server process.
 
-    def __init__(self, log: Path, code: Path | None = None) -> None:
+    `code` is a copy of the product to run instead of this one. `main` is the module of the server, and its arguments.
+    """
+
+    def __init__(
+        self, log: Path, code: Path | None = None, *, main: Sequence[str] = ("tests.kit.fork_server",)
+    ) -> None:
         self._log = log
         environment = without_settings(os.environ)
         if code:
             environment["PYTHONPATH"] = str(code / "src")
         with log.open("ab") as errors:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "tests.kit.fork_server"],
+                [sys.executable, "-m", *main],
                 cwd=ROOT,
                 env=environment,
                 stdin=subprocess.PIPE,
@@ -114,10 +127,12 @@ class ForkServer:
         folder: Path,
         log: Path,
         errors: Path | None = None,
+        stdin: bytes = b"",
     ) -> Child:
         """Run Orderwright with these arguments. Append stdout to `log`, and stderr to `errors` or else `log`."""
-        files = {"log": str(log), "errors": str(errors or log)}
-        request = {"argv": list(arguments), "env": dict(environment), "cwd": str(folder), **files}
+        assert len(stdin) <= MAX_STDIN_BYTES
+        streams = {"stdin": stdin.hex(), "log": str(log), "errors": str(errors or log)}
+        request = {"argv": list(arguments), "env": dict(environment), "cwd": str(folder), **streams}
         assert self._process.stdin is not None
         with self._lock:
             self._process.stdin.write(json.dumps(request).encode() + b"\n")
@@ -232,10 +247,10 @@ def _report(**fields: int) -> None:
 
 
 def _configure_child(request: dict[str, Any]) -> None:
-    """Apply the requested environment, working directory, log files and arguments."""
-    devnull = os.open(os.devnull, os.O_RDONLY)
+    """Apply the requested environment, working directory, standard streams and arguments."""
+    stdin = _open_stdin(bytes.fromhex(request["stdin"]))
     log, errors = (os.open(request[name], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644) for name in ("log", "errors"))
-    for source, number in ((devnull, 0), (log, 1), (errors, 2)):
+    for source, number in ((stdin, 0), (log, 1), (errors, 2)):
         os.dup2(source, number)
         os.close(source)
     os.setsid()
@@ -245,33 +260,77 @@ def _configure_child(request: dict[str, Any]) -> None:
     time.tzset()
     if "PYTHONFAULTHANDLER" in os.environ:
         faulthandler.enable()
-    if network := os.environ.get(NAMESPACE_ENV):
-        enter(network)
-    if clock := os.environ.get(CLOCK_ENV):
-        follow(Path(clock))
-    if skew_s := os.environ.get(SKEW_ENV):
-        skew_time(float(skew_s))
     sys.argv = ["orderwright", *request["argv"]]
 
 
-def main() -> None:
-    for name in PRELOADED:
-        importlib.import_module(name)
+def _open_stdin(content: bytes) -> int:
+    if not content:
+        return os.open(os.devnull, os.O_RDONLY)
+    reader, writer = os.pipe()
+    os.write(writer, content)
+    os.close(writer)
+    return reader
+
+
+def serve(preload: Callable[[], None], run: Callable[[], None]) -> None:
+    """Call `preload` once, and `run` in a new child for each request.
+
+    A child joins its threads and runs its exit handlers, but it does not destroy its modules. That would copy most of
+    the server's memory, which takes longer than most commands.
+    """
+    exit_code = None
+
+    @atexit.register  # first, so that it runs last
+    def exit_without_teardown() -> None:
+        if isinstance(exit_code, int):
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(exit_code)
+
+    preload()
     gc.collect()
     gc.freeze()
     request = _Forker().serve()
     if request is None:
         return
     _configure_child(request)
-    if request["argv"][0] == "watch":
-        from tests.kit.checker.observer import main as watch
+    try:
+        run()
+    except SystemExit as error:
+        exit_code = error.code
+        raise
 
-        sys.argv = request["argv"]
-        sys.exit(watch())
-    from orderwright.entrypoints.cli import main as run
 
-    run()
+def _preload() -> None:
+    for name in PRELOADED:
+        importlib.import_module(name)
+
+
+def _run() -> None:
+    """Import only here, because the server of an earlier release imports this module too."""
+    from orderwright.entrypoints import cli
+    from tests.kit.checker import observer
+    from tests.kit.faults import clocks, network_namespace
+
+    if network := os.environ.get(network_namespace.NAMESPACE_ENV):
+        network_namespace.enter(network)
+    if clock := os.environ.get(clocks.CLOCK_ENV):
+        clocks.follow(Path(clock))
+    if skew_s := os.environ.get(clocks.SKEW_ENV):
+        clocks.skew_time(float(skew_s))
+    if file := os.environ.get(PEAK_MEMORY_ENV):
+        tracemalloc.start()
+        atexit.register(lambda: Path(file).write_text(str(tracemalloc.get_traced_memory()[1]), encoding="ascii"))
+
+    if sys.argv[1:2] == ["watch"]:
+        del sys.argv[0]
+        sys.exit(observer.main())
+    elif sys.argv[1:2] == [SIMULATOR]:
+        del sys.argv[0]
+        runpy.run_module(SIMULATOR, run_name="__main__")
+    else:
+        cli.main()
 
 
 if __name__ == "__main__":
-    main()
+    serve(_preload, _run)

@@ -1,7 +1,7 @@
 """Run the Orderwright CLI as a process. A traceback in its output fails the test.
 
 Processes come from a fork server to avoid interpreter startup time. A new interpreter is used when a call needs
-standard input, a different command, or variables that are read at startup.
+long standard input, a different command, or variables that are read at startup.
 """
 
 import json
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.kit.fork_server import Child, fork_server
+from tests.kit.fork_server import MAX_STDIN_BYTES, Child, ForkServer, fork_server
 from tests.kit.orders import BERLIN, order_document
 from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
@@ -52,8 +52,9 @@ class Program:
     def call(self, *arguments: str | bytes | Path, stdin: bytes = b"", **environment: str) -> ProcessResult:
         """Run a command and wait for it to exit."""
         process_env = {**self.environment, **environment}
-        if not stdin and self._can_fork(process_env) and all(isinstance(argument, str) for argument in arguments):
-            return assert_no_traceback(self._call_forked([str(argument) for argument in arguments], process_env))
+        has_plain_input = len(stdin) <= MAX_STDIN_BYTES and not any(isinstance(item, bytes) for item in arguments)
+        if has_plain_input and self._can_fork(process_env):
+            return assert_no_traceback(self._call_forked([str(item) for item in arguments], process_env, stdin))
         completed = subprocess.run(
             [*self._command, *arguments],
             cwd=self.folder,
@@ -86,7 +87,7 @@ class Program:
         log.write_bytes(b"")
         process_env = {**environment, "PYTHONFAULTHANDLER": "1"}
         if self._can_fork(environment):
-            return fork_server().start(arguments, environment=process_env, folder=self.folder, log=log)
+            return self._fork_server().start(arguments, environment=process_env, folder=self.folder, log=log)
         with log.open("ab") as file:
             return subprocess.Popen(
                 [*self._command, *arguments],
@@ -103,10 +104,15 @@ class Program:
         changed = {name for name, _ in environment.items() ^ default_env.items()}
         return self._command is COMMAND and not any(name.startswith(STARTUP_VARIABLES) for name in changed)
 
-    def _call_forked(self, arguments: Sequence[str], environment: Mapping[str, str]) -> ProcessResult:
+    def _fork_server(self) -> ForkServer:
+        return fork_server()
+
+    def _call_forked(self, arguments: Sequence[str], environment: Mapping[str, str], stdin: bytes) -> ProcessResult:
         with tempfile.TemporaryDirectory() as directory:
             out, err = Path(directory, "out"), Path(directory, "err")
-            child = fork_server().start(arguments, environment=environment, folder=self.folder, log=out, errors=err)
+            child = self._fork_server().start(
+                arguments, environment=environment, folder=self.folder, log=out, errors=err, stdin=stdin
+            )
             try:
                 code = child.wait(TIMEOUT_S)
             finally:

@@ -8,10 +8,9 @@ def test_something(simulator):  # a new process at simulator.url, with an empty 
 """
 
 import json
+import os
 import signal
 import sqlite3
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -20,6 +19,7 @@ from urllib.request import Request, urlopen
 
 import pytest
 
+from tests.kit.fork_server import SIMULATOR, fork_server
 from tests.kit.paths import ROOT
 from tests.kit.waiting import await_that
 
@@ -31,8 +31,8 @@ class Simulator:
     """A simulator process. `restart` keeps its ledger and port."""
 
     def __init__(self, folder: Path, *, seed: int = 0, port: int = 0, **behavior: Any) -> None:
-        self.folder = folder
-        self.ledger = folder / "ledger.db"
+        self.folder = folder.absolute()
+        self.ledger = self.folder / "ledger.db"
         self.seed = seed
         self.behavior = behavior
         self._start(port)
@@ -83,14 +83,12 @@ class Simulator:
     def _start(self, port: int) -> None:
         port_file = self.folder / "port"
         port_file.unlink(missing_ok=True)
-        with (self.folder / "simulator.log").open("ab") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", "orderwright.infrastructure.simulator", *self._arguments(port, port_file)],
-                cwd=ROOT,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-            )
+        self.process = fork_server().start(
+            [SIMULATOR, *self._arguments(port, port_file)],
+            environment=os.environ,
+            folder=ROOT,
+            log=self.folder / "simulator.log",
+        )
         self.port = self._await_port(port_file)
         self.url = f"http://127.0.0.1:{self.port}"
         self._defaults = self._request("GET", "/control")

@@ -132,7 +132,7 @@ def test_pg_upgrade_keeps_migrated_and_unmigrated_databases(
     binaries = find_binaries() if start == "same-version" else local_postgres()
     if binaries is None or binaries.major > find_binaries().major:
         pytest.skip("no older PostgreSQL is installed (Debian: apt install postgresql)")
-    checkout_release(STORED_FORMATS[7], tmp_path / "release", {})
+    release = checkout_release(STORED_FORMATS[7], tmp_path / "release", {})
     directory = request.getfixturevalue("copy") if start == "same-version" else tmp_path / "old"
     with running(directory, binaries) as old:
         if start != "same-version":
@@ -140,7 +140,7 @@ def test_pg_upgrade_keeps_migrated_and_unmigrated_databases(
         execute(old.dsn, "CREATE DATABASE in_released OWNER ow_owner")
         released = old.url("released")
         execute(released, "CREATE SCHEMA released")
-        migrate.up(released, folder=tmp_path / "release/source/migrations")
+        migrate.up(released, folder=release.source / "migrations")
         execute(released, DEAD_LETTER)
         prepare = GUIDE.shell_blocks_under("Major version upgrade")[0]
         run_script(prepare, tmp_path, DATABASE_URL=released, SCHEMA="released")

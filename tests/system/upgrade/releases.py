@@ -1,17 +1,20 @@
 """Extract and run an earlier release from the Git history."""
 
-import json
+import atexit
 import os
+import shutil
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+import tempfile
+from collections.abc import Mapping
+from functools import cache
 from pathlib import Path
 
 import pytest
 
+from tests.kit.fork_server import ForkServer
 from tests.kit.paths import ROOT
-from tests.kit.program import ProcessResult, Program, assert_no_traceback
+from tests.kit.program import Program
 
 FIRST_RELEASE = "864e6a2"
 SECOND_RELEASE = "8a9f0ee"
@@ -38,31 +41,45 @@ def unpack(commit: str, folder: Path) -> None:
     subprocess.run(["tar", "--extract", "--directory", folder], input=archive.stdout, check=True)
 
 
-def checkout_release(commit: str, folder: Path, environment: Mapping[str, str]) -> Program:
+class Release(Program):
+    """The CLI of an earlier release. Tests share its files in `source` and its fork server, and must not change them."""
+
+    def __init__(self, commit: str, folder: Path, environment: Mapping[str, str]) -> None:
+        self.source = _source_of(commit)
+        self._path = self.source / "src"
+        self._package = "orderwright"
+        if commit == FIRST_RELEASE:
+            self._path = self.source
+            self._package = "workers"
+        command = [sys.executable, "-m", self._package]
+        super().__init__(folder, {"PYTHONPATH": str(self._path), **environment}, command=command)
+
+    def _can_fork(self, _environment: Mapping[str, str]) -> bool:
+        return True
+
+    def _fork_server(self) -> ForkServer:
+        return _release_server(self._path, self._package)
+
+
+def checkout_release(commit: str, folder: Path, environment: Mapping[str, str]) -> Release:
     """Return the release's CLI. If this clone does not contain the commit, skip the test, or fail in CI."""
-    source, work = folder / "source", folder / "work"
-    work.mkdir(parents=True)
+    folder.mkdir(parents=True, exist_ok=True)
     try:
-        unpack(commit, source)
+        return Release(commit, folder, environment)
     except LookupError as error:
         if os.environ.get("CI") == "true":
             pytest.fail(f"{error}; run `git fetch --unshallow`")
         pytest.skip(str(error))
-    path, package = (source, "workers") if commit == FIRST_RELEASE else (source / "src", "orderwright")
-    return Program(work, {"PYTHONPATH": str(path), **environment}, command=[sys.executable, "-m", package])
 
 
-@contextmanager
-def command_server(release: Program) -> Iterator[Callable[..., ProcessResult]]:
-    """Yield a faster `release.call` for 0.3.0, whose interpreter needs longer to start than most commands need to run."""
-    script = Path(__file__).with_name("command_server.py")
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen([sys.executable, script], cwd=release.folder, env=release.environment, **pipes) as server:
+@cache
+def _source_of(commit: str) -> Path:
+    folder = Path(tempfile.mkdtemp(prefix="orderwright-release-"))
+    atexit.register(shutil.rmtree, folder)
+    unpack(commit, folder)
+    return folder
 
-        def call(*arguments: str) -> ProcessResult:
-            print(json.dumps(arguments), file=server.stdin, flush=True)
-            code = int(server.stdout.readline())
-            out, err = ((release.folder / name).read_text(encoding="utf-8") for name in ("out", "err"))
-            return assert_no_traceback(ProcessResult(code, out, err))
 
-        yield call
+@cache
+def _release_server(path: Path, package: str) -> ForkServer:
+    return ForkServer(path / "fork-server.log", main=["tests.system.upgrade.release_server", str(path), package])

@@ -88,8 +88,7 @@ def test_orders_at_every_stage_finish_after_the_upgrade(empty_database, simulato
         "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
         "ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS": "127.0.0.1",
     }
-    compiled_once = {**environment, "PYTHONDONTWRITEBYTECODE": ""}
-    old = Installation(checkout_release(STORED_FORMATS[7], tmp_path / "old", compiled_once))
+    old = Installation(checkout_release(STORED_FORMATS[7], tmp_path / "old", environment))
     new = Installation(Program(tmp_path, environment))
     simulator.behave(drop_offs=True)
     with closing(WebhookReceiver()) as receiver:

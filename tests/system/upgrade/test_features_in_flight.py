@@ -4,11 +4,13 @@ One unit costs 10.00 unless an edit names another price.
 """
 
 import json
+import secrets
 import shlex
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from psycopg.conninfo import make_conninfo
 
 from tests.kit.checker.api import check_invariants, collect_evidence
 from tests.kit.checker.expect import Expect
@@ -17,10 +19,13 @@ from tests.kit.program import Program, order_line
 from tests.kit.servers.woocommerce import FakeWooCommerce
 from tests.kit.waiting import await_that
 from tests.system.upgrade.json_output import differences, key_paths
-from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release, command_server
+from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
 
 pytestmark = pytest.mark.timeout(600)
 
+LOGIN = f"ow_{secrets.token_hex(4)}"
+ROLES = (f"{LOGIN}_writer", f"{LOGIN}_projector", f"{LOGIN}_broker")
+OWNER_COMMANDS = ("migrate up", "migrate grants", "replay", "recover")
 STEPS = """
 from orderwright import CustomStep, StepResult
 
@@ -83,21 +88,28 @@ SAME_KEYS = (
 
 
 class Installation:
-    """The CLI of one release, on the shared database."""
+    """The CLI of one release, on the shared database. As in the manual, its processes do not own the schema."""
 
-    def __init__(self, program, call):
+    def __init__(self, program, owner_dsn):
         self.program = program
-        self.dsn = program.environment["DATABASE_URL"]
-        self._call = call
+        self.dsn = owner_dsn
 
     def run(self, command):
-        result = self._call(*shlex.split(command))
+        result = self._call(command)
         assert result.code == 0, (command, result)
         return result
 
+    def migrate(self):
+        self.run("migrate up")
+        self.run("migrate grants --writer {} --projector {} --broker {}".format(*ROLES))
+
+    def _call(self, command):
+        as_owner = {"DATABASE_URL": self.dsn} if command.startswith(OWNER_COMMANDS) else {}
+        return self.program.call(*shlex.split(command), **as_owner)
+
     def query(self, command):
         """Return a command's JSON output. A command that finds a problem also prints it."""
-        result = self._call(*shlex.split(command), "--json")
+        result = self._call(f"{command} --json")
         assert result.out, (command, result)
         return result.json()
 
@@ -128,7 +140,7 @@ def order_file():
 def leave_work_in_flight(old, shop, simulator):
     """Return the IDs of the shop's orders by name."""
     now = datetime.now(UTC)
-    old.run("migrate up")
+    old.migrate()
     receipts = "".join(f"north,{sku},{quantity}\n" for sku, quantity in STOCK.items())
     (old.program.folder / "stock.csv").write_text(f"warehouse,sku,quantity\n{receipts}west,POT,2\nwest,TRAY,3\n")
     old.run("stock receive --file stock.csv --delivery D-1")
@@ -218,7 +230,18 @@ def finish_the_work(new, shop, sales):
         assert failures <= {"fsync", "synchronous_commit", "full_page_writes"}  # the test server turns these off
 
 
-def test_all_work_finishes_after_the_upgrade(empty_database, simulator, tmp_path):
+@pytest.fixture
+def login(empty_database):
+    """The DSN of a login that has only the privileges that `migrate grants` gives."""
+    for role in ROLES:
+        execute(empty_database, f"CREATE ROLE {role}")
+    execute(empty_database, f"CREATE ROLE {LOGIN} LOGIN PASSWORD '{LOGIN}' IN ROLE {', '.join(ROLES)}")
+    yield make_conninfo(empty_database, user=LOGIN, password=LOGIN)
+    for role in (LOGIN, *ROLES):
+        execute(empty_database, f"DROP OWNED BY {role} CASCADE; DROP ROLE {role}")
+
+
+def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, tmp_path):
     with ExitStack() as stack:
         shop = stack.enter_context(closing(FakeWooCommerce(live=True)))
         shop.add_product("CUP", stock=10)
@@ -227,24 +250,24 @@ def test_all_work_finishes_after_the_upgrade(empty_database, simulator, tmp_path
         calls = tmp_path / "calls.log"
         warehouses = [{"id": "north"}, {"id": "south", "countries": ["FR"]}, {"id": "west"}]
         environment = {
-            "DATABASE_URL": empty_database,
+            "DATABASE_URL": login,
             "ORDERWRIGHT_GATEWAY_URL": simulator.url,
             "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
             "ORDERWRIGHT_WAREHOUSES": json.dumps(warehouses),
             "ORDERWRIGHT_CUSTOM_STEPS": "shop_steps:erp,shop_steps:print_",
             "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings() | {"publish_stock": True}}),
         }
-        release = checkout_release(RELEASE_0_3_0, tmp_path / "old", {**environment, "PYTHONDONTWRITEBYTECODE": ""})
+        release = checkout_release(RELEASE_0_3_0, tmp_path / "old", environment)
         current = Program(tmp_path, environment)
         for program in (release, current):
             (program.folder / "shop_steps.py").write_text(STEPS.format(log=str(calls)))
             (program.folder / "orders.jsonl").write_bytes(order_file())
-        old = Installation(release, stack.enter_context(command_server(release)))
-        new = Installation(current, current.call)
+        old = Installation(release, empty_database)
+        new = Installation(current, empty_database)
 
         sales = leave_work_in_flight(old, shop, simulator)
         before = outputs(old)
-        new.run("migrate up")
+        new.migrate()
         after = outputs(new)
         for command, output in before.items():
             assert set() < key_paths(output) <= key_paths(after[command]), command

@@ -58,8 +58,7 @@ def test_a_dump_of_each_older_format_is_restored_whole(
         source, target = in_schema(first, schema), in_schema(second, schema)
         execute(source, f"CREATE SCHEMA IF NOT EXISTS {schema}")
         gateway = {"ORDERWRIGHT_GATEWAY_URL": simulator.url}
-        environment = {"DATABASE_URL": source, "PYTHONDONTWRITEBYTECODE": "", **gateway}  # compile the release once
-        old = checkout_release(STORED_FORMATS[stored_format], tmp_path / "old", environment)
+        old = checkout_release(STORED_FORMATS[stored_format], tmp_path / "old", {"DATABASE_URL": source, **gateway})
         fill(old, source, simulator)
         dump = 'pg_dump "$SOURCE" >orderwright.sql\n'
         if dump_format == "custom":
@@ -83,9 +82,9 @@ def test_a_dump_of_each_older_format_is_restored_whole(
 def test_a_table_that_an_uncorrected_restore_lost_is_reported_and_can_be_copied_back(
     postgres_server: PostgresServer, empty_database: str, tmp_path: Path
 ) -> None:
-    checkout_release(STORED_FORMATS[7], tmp_path / "old", {})
+    old = checkout_release(STORED_FORMATS[7], tmp_path / "old", {})
     with postgres_server.empty_database() as spare:
-        migrate.up(spare, folder=tmp_path / "old/source/migrations")
+        migrate.up(spare, folder=old.source / "migrations")
         execute(spare, "INSERT INTO dead_letters (kind, reason) VALUES ('message', 'Poison: order A-1 is invalid')")
         urls = {"SPARE_URL": spare, "DATABASE_URL": empty_database}
         run_script('pg_dump "$SPARE_URL" | psql --quiet "$DATABASE_URL"', tmp_path, **urls)

@@ -71,8 +71,8 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
 
 
 def test_first_release_example_still_submits_orders(database: str, tmp_path: Path) -> None:
-    checkout_release(FIRST_RELEASE, tmp_path / "former", {})
-    example = shutil.copy(tmp_path / "former/source/examples/submit_orders.py", tmp_path)
+    old = checkout_release(FIRST_RELEASE, tmp_path / "former", {})
+    example = shutil.copy(old.source / "examples/submit_orders.py", tmp_path)
     program = Program(tmp_path, {"DATABASE_URL": database})
     for _ in range(2):
         run = subprocess.run(
