@@ -9,6 +9,7 @@ from tests.kit.retryable_failures import WaitTimeout
 
 Condition = Callable[[], object]
 POLL_INTERVAL_S = 0.01
+MAX_BACKOFF_S = 0.5
 
 
 def await_that(
@@ -26,13 +27,22 @@ def await_that(
 
 
 def comes_true(condition: Condition, *, within_s: float, interval_s: float = POLL_INTERVAL_S) -> bool:
-    """Return whether the condition becomes true before the timeout."""
-    deadline, pause = time.monotonic() + within_s, Event()
-    while not condition():
-        if time.monotonic() > deadline:
+    """Return whether the condition becomes true before the timeout.
+
+    A costly condition, such as one that connects to a database or runs a command, is checked less often as the wait gets
+    longer. Otherwise, it would take the CPU from the processes that it waits for.
+    """
+    started = time.monotonic()
+    pause = Event()
+    while True:
+        checked_at = time.monotonic()
+        if condition():
+            return True
+        now = time.monotonic()
+        if now > started + within_s:
             return False
-        pause.wait(interval_s)
-    return True
+        backoff_s = min(4 * (now - checked_at), (now - started) / 5, MAX_BACKOFF_S)
+        pause.wait(max(interval_s, backoff_s))
 
 
 def _source(condition: Condition) -> str:
