@@ -16,13 +16,14 @@ from orderwright.domain import outside
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import CancelReason, HoldReason, OrderPlaced, ShippingPolicy
+from orderwright.domain.order import CancelReason, HoldReason, ShippingPolicy
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import Money, OrderLine
 from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.kit.orders import an_order
 
 START = datetime(2026, 1, 1, 12, 0, tzinfo=UTC)
 WAREHOUSES = (Warehouse(id="berlin", countries=("DE",)), Warehouse(id="leeds", countries=("GB",)))
@@ -68,8 +69,8 @@ class HistoryGenerator:
             OrderLine(number=n, sku=self.random.choice(SKUS), quantity=quantity, amount=quantity * 999)
             for n, quantity in enumerate(amounts, start=1)
         )
-        total = Money(amount=sum(line.amount for line in lines) + 490, currency="EUR")
-        placed = OrderPlaced(
+        placed = an_order(
+            *lines,
             order_id=order_id,
             customer=f"customer-{self.random.randint(1, 9)}",
             person=Sealed(
@@ -77,9 +78,7 @@ class HistoryGenerator:
                 text='{"ship_to":{"name":"Ada Private","street":"Secret Lane 1","city":"Leeds","country":"GB"}}',
             ),
             country="GB",
-            lines=lines,
-            shipping=Money(amount=490, currency="EUR"),
-            total=total,
+            shipping=490,
             payment_token="tok_secret",
             policy=self.random.choice(list(ShippingPolicy)),
             content_hash=order_id,

@@ -25,7 +25,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.values import OrderLine
 from tests.kit.example_edits import BIG_POT, LID, TOKEN, TOTAL, edit, finish, pick_list
 from tests.kit.goods.warehouse import POLL_INTERVAL, Carrier
-from tests.kit.orders import CUPS, OSLO, POT, eur
+from tests.kit.orders import CUPS, OSLO, POT, eur, order_document
 from tests.kit.shop.shop import Shop
 from tests.kit.shop.warehouses import LOGISTICS, STAFF, SUPPLIER
 
@@ -395,15 +395,7 @@ def test_goods_cannot_be_added_once_a_shipment_rules_out_repeating_a_step(open_s
 
 
 def test_the_original_order_is_still_a_duplicate_and_visible_in_the_history(shop):
-    document = {
-        "order_id": "o1",
-        "currency": "EUR",
-        "lines": [{"sku": "cup", "quantity": 1, "amount": 999}],
-        "shipping": 499,
-        "total": 1498,
-        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Oslo", "country": "NO"},
-        "payment": {"token": "tok_1"},
-    }
+    document = order_document("o1", {"sku": "cup", "quantity": 1, "amount": 999}, customer_id=None)
     order = parse_order(json.dumps(document).encode())
     intake = Intake(shop.store, lambda _: None, key_store=shop.world.key_store)
     intake.accept([order])

@@ -5,25 +5,26 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-VALID_ORDER: dict[str, Any] = {
-    "order_id": "SHOP-1",
-    "customer_id": "C-1",
-    "currency": "EUR",
-    "lines": [{"sku": "TEA-500", "name": "Tea", "quantity": 2, "amount": 2590}],
-    "shipping": 490,
-    "total": 3080,
-    "ship_to": {
-        "name": "Ada Byron",
-        "street": "12 St James's Square",
-        "city": "London",
-        "region": "Greater London",
-        "postal_code": "SW1Y 4JH",
-        "country": "GB",
-    },
-    "payment": {"token": "tok_1NvX"},
-    "shipping_policy": "ship-partial",
-    "note": "Leave at the door",
+from tests.kit.orders import order_document
+
+LONDON = {
+    "name": "Ada Byron",
+    "street": "12 St James's Square",
+    "city": "London",
+    "region": "Greater London",
+    "postal_code": "SW1Y 4JH",
+    "country": "GB",
 }
+VALID_ORDER = order_document(
+    "SHOP-1",
+    {"sku": "TEA-500", "name": "Tea", "quantity": 2, "amount": 2590},
+    shipping=490,
+    customer_id="C-1",
+    ship_to=LONDON,
+    token="tok_1NvX",
+    shipping_policy="ship-partial",
+    note="Leave at the door",
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,18 +5,13 @@ from datetime import UTC, datetime
 
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from tests.kit.orders import order_document
 from tests.kit.shop.pipeline import drive, order_placed_request
 
-ORDER = {
-    "order_id": "o1",
-    "customer_id": "c1",
-    "currency": "EUR",
-    "lines": [{"sku": "cup", "quantity": 2, "amount": 2000}],
-    "shipping": 0,
-    "total": 2000,
-    "payment": {"token": "tok_visa"},
-    "service": "pick-up",
-}
+ORDER = order_document(
+    "o1", {"sku": "cup", "quantity": 2, "amount": 2000}, shipping=0, token="tok_visa", service="pick-up"
+)
+del ORDER["ship_to"]
 
 
 def submit(shop, until="PickAccepted", **changes):

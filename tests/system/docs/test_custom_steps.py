@@ -16,20 +16,20 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from tests.kit.custom_steps.erp import fake_erp
 from tests.kit.docs.page import Page
+from tests.kit.orders import order_document
 from tests.kit.paths import ROOT
 
 GUIDE = Page("docs/how-to/custom-steps.md")
 RULES = Page("docs/how-to/business-rules.md")
-ORDER = {
-    "order_id": "WEB-1001",
-    "currency": "EUR",
-    "lines": [{"sku": "CUP", "quantity": 1, "amount": 995}],
-    "shipping": 0,
-    "total": 995,
-    "tags": ["b2b"],
-    "ship_to": {"name": "Ada Lovelace", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
-    "payment": {"token": "tok_visa_4242"},
-}
+ORDER = order_document(
+    "WEB-1001",
+    {"sku": "CUP", "quantity": 1, "amount": 995},
+    shipping=0,
+    customer_id=None,
+    ship_to={"name": "Ada Lovelace", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
+    token="tok_visa_4242",
+    tags=["b2b"],
+)
 
 
 @pytest.fixture(scope="session")

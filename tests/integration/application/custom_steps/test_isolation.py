@@ -25,19 +25,13 @@ from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.monitoring import tracing
 from orderwright.infrastructure.monitoring.worker_metrics import PrometheusWorkerMetrics
 from orderwright.workers.step_worker import service_calls
+from tests.kit.orders import order_document
 from tests.kit.waiting import await_that
 
 pytestmark = pytest.mark.process
 
 SETTINGS = {"broker_url": "memory://", "sweep_s": 0.1, "backoff_s": 0.01, "backoff_cap_s": 0.01, "retry_share": 1}
-ORDER = {
-    "currency": "EUR",
-    "lines": [{"sku": "CUP", "quantity": 1, "amount": 995}],
-    "shipping": 0,
-    "total": 995,
-    "ship_to": {"name": "Ada Lovelace", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
-    "payment": {"token": "tok_visa_4242"},
-}
+ORDER = order_document("o1", {"sku": "CUP", "quantity": 1, "amount": 995}, shipping=0, customer_id=None)
 
 
 class Installation:

@@ -21,16 +21,15 @@ from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.gateways.providers import PROVIDERS
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from tests.kit.custom_steps.erp import fake_erp
+from tests.kit.orders import order_document
 
-ORDER = {
-    "currency": "EUR",
-    "customer_id": "c1",
-    "lines": [{"sku": "CUP", "quantity": 1, "amount": 995, "text": "CANARY-engraving " + "x" * 400}],
-    "shipping": 0,
-    "total": 995,
-    "ship_to": {"name": "Jürgen Weiß", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
-    "payment": {"token": "tok_CANARY-first"},
-}
+ORDER = order_document(
+    "o1",
+    {"sku": "CUP", "quantity": 1, "amount": 995, "text": "CANARY-engraving " + "x" * 400},
+    shipping=0,
+    ship_to={"name": "Jürgen Weiß", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
+    token="tok_CANARY-first",
+)
 TEXTS = {"name", "outage", "engraving", "account", "exception", "risk", "carrier", "capture"}
 PAYMENTS = {"first", "second", "surcharge", "iban"}
 
