@@ -9,6 +9,11 @@ import pytest
 from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 
 REQUIRE_CHROMIUM = "ORDERWRIGHT_REQUIRE_CHROMIUM"
+DISABLED_FEATURES = (
+    *("BackForwardCache", "RenderDocument", "SpareRendererForSitePerProcess", "ProactivelySwapBrowsingInstance"),
+    *("InitialWebUI", "PreloadTopChromeWebUI", "WebUIOmniboxPopup", "WebUIOmniboxAimPopup"),
+    *("AutofillServerCommunication", "MediaRouter", "OptimizationHints", "Translate"),
+)
 ARGUMENTS = (
     "--headless=new",
     "--no-sandbox",  # required as root; the browser loads only the dashboard under test
@@ -19,6 +24,14 @@ ARGUMENTS = (
     "--host-resolver-rules=MAP * 127.0.0.1",
     "--lang=en-GB",
     "--window-size=1280,900",
+    # The others halve the CPU time of a page load: no browser controls to draw, and no new renderer for each page.
+    "--kiosk",
+    "--screen-info={1280x900}",
+    "--force-prefers-reduced-motion",
+    "--disable-gpu",
+    "--disable-software-rasterizer",
+    "--disable-extensions",
+    f"--disable-features={','.join(DISABLED_FEATURES)}",
 )
 
 

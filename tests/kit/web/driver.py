@@ -95,7 +95,8 @@ class DashboardDriver:
         """Type into the focused element, press Enter and wait for the next page."""
         before = self.browser.find_element(By.TAG_NAME, "html")
         self.keys(text, Keys.ENTER)
-        WebDriverWait(self.browser, 30, ignored_exceptions=[WebDriverException]).until(staleness_of(before))
+        wait = WebDriverWait(self.browser, 30, poll_frequency=0.05, ignored_exceptions=[WebDriverException])
+        wait.until(staleness_of(before))
 
     def tab_to(self, name: str) -> None:
         """Press Tab until the named element has focus, checking that the focus is always visible."""

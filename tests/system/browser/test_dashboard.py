@@ -231,14 +231,13 @@ def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, u
     assert [shop.rows(query, order_id) for order_id in ("P-1", "P-2")] == [[(2, 0)], [(0, 1)]]
 
 
-@pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_text_contrast_is_sufficient_in_both_color_schemes(
-    scheme: str, every_page: list[str], user: DashboardDriver
-) -> None:
-    features = [{"name": "prefers-color-scheme", "value": scheme}]
-    user.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+def test_text_contrast_is_sufficient_in_both_color_schemes(every_page: list[str], user: DashboardDriver) -> None:
     violations = {}
     for path in every_page:
         user.visit(path)
-        violations[path] = user.evaluate("lowContrastText(4.5)")
-    assert not {path: texts for path, texts in violations.items() if texts}
+        for scheme in ("dark", "light"):
+            features = [{"name": "prefers-color-scheme", "value": scheme}]
+            user.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+            assert user.evaluate(f"matchMedia('(prefers-color-scheme: {scheme})').matches")
+            violations[path, scheme] = user.evaluate("lowContrastText(4.5)")
+    assert not {page: texts for page, texts in violations.items() if texts}
