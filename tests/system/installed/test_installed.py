@@ -8,6 +8,7 @@ from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
 from tests.kit.paths import ROOT
+from tests.kit.program import order_file
 from tests.system.installed import sample_projects
 from tests.system.installed.environment import Environment, write
 
@@ -102,5 +103,13 @@ def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
     assert not list(tmp_path.rglob("*orderwright*former*"))
 
 
+def test_the_wheel_delivers_the_orders_of_a_file(installed: Environment, tmp_path: Path) -> None:
+    order_file(tmp_path / "orders.jsonl", 3)
+    assert "3 orders in" in installed.run(
+        "orderwright", "demo", "--orders", "orders.jsonl", "--workers", "1", at=tmp_path, within_s=180
+    )
+
+
+@pytest.mark.night  # `make demo` runs the same orders from the source tree
 def test_demo_runs_from_the_wheel_in_an_empty_directory(installed: Environment) -> None:
     assert " reshipped" in installed.run("orderwright", "demo", "--workers", "1", within_s=180)

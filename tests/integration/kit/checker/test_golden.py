@@ -35,6 +35,8 @@ from tests.kit.checker.expect import Expect
 from tests.kit.checker.mutable_evidence import MutableEvidence
 from tests.kit.checker.sources import read_recorded, record
 
+pytestmark = pytest.mark.night
+
 GOOD = Path(__file__).parent / "golden" / "good.jsonl"
 WATCHED = GOOD.with_name("watched.jsonl")
 RETURNS = GOOD.with_name("returns.jsonl")

@@ -9,6 +9,8 @@ from tests.kit.checker.evidence import Row
 from tests.kit.checker.linearizability import Call, linearizability_violations
 from tests.kit.checker.settings import settings_violations
 
+pytestmark = pytest.mark.night
+
 
 def read(began: float, ended: float, version: int, value: str = "", client: str = "reader") -> Call:
     return Call(client=client, kind="read", began=began, ended=ended, version=version, value=value or f"v{version}")

@@ -10,6 +10,8 @@ import pytest
 from tests.kit.faults.proxy import Proxy
 from tests.kit.waiting import await_that
 
+pytestmark = pytest.mark.night
+
 
 @pytest.fixture
 def proxy() -> Iterator[Proxy]:
