@@ -1,4 +1,4 @@
-"""Pytest plugin that prevents unit tests from using PostgreSQL, and groups the tests that share a slow server."""
+"""Pytest plugin that prevents unit tests from using PostgreSQL, and distributes the slow tests among the processes."""
 
 from collections.abc import Generator
 from typing import NoReturn
@@ -10,18 +10,40 @@ from tests.kit.servers.postgres import PostgresServer
 
 BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
 CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
+LONG_TESTS = ("tests/faults/", "tests/system/")
+SLOW_TIER = (*LONG_TESTS, "tests/integration/")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.option.loadscopereorder = False  # xdist would start with the groups that have the most tests
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests that share a broker or a cluster go to one xdist worker, so that it starts only once."""
+    """Send tests to one xdist worker if they share a broker, a cluster or the fixtures of a module.
+
+    The longest groups start first, so that no process has much left to do when the others have finished.
+    """
     for item in items:
         fixtures = set(getattr(item, "fixturenames", ()))
-        if BROKER_FIXTURES & fixtures:
+        parameters = item.callspec.params.values() if hasattr(item, "callspec") else ()
+        requests_broker = item.nodeid.startswith("tests/system/e2e/") and "rabbitmq" in parameters
+        if BROKER_FIXTURES & fixtures or requests_broker:
             item.add_marker("rabbitmq")
             item.add_marker(pytest.mark.xdist_group("rabbitmq"))
         if CLUSTER_FIXTURES & fixtures:
             item.add_marker(pytest.mark.xdist_group("cluster"))
+        if item.nodeid.startswith("tests/system/upgrade/"):  # they share the earlier releases
+            item.add_marker(pytest.mark.xdist_group("upgrade"))
+    grouped_files = {item.path for item in items if _has_group(item)}
+    items.sort(key=lambda item: (item.path not in grouped_files, not item.nodeid.startswith(LONG_TESTS)))
+    for item in items:
+        if item.nodeid.startswith(SLOW_TIER) and not _has_group(item) and not item.get_closest_marker("night"):
+            item.add_marker(pytest.mark.xdist_group(item.path.stem))
+
+
+def _has_group(item: pytest.Item) -> bool:
+    return item.get_closest_marker("xdist_group") is not None
 
 
 @pytest.hookimpl(wrapper=True)

@@ -27,6 +27,7 @@ STORED_BODY_LIMIT = 65_536
 DEAD_LETTERS = "SELECT id FROM dead_letters WHERE kind = 'message' ORDER BY id"
 PLACED = "SELECT stream FROM events WHERE type = 'OrderPlaced'"
 SLOW_REPLIES = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "before_reply:sleep(5)"}
+QUICK_REDELIVERY = {"ORDERWRIGHT_VISIBILITY_TIMEOUT_S": "5"}  # PGMQ's default is 30 s
 BLOCKED_SESSIONS = """SELECT pid FROM pg_stat_activity
 WHERE datname = current_database() AND wait_event_type = 'Lock' AND pid <> pg_backend_pid()"""
 TERMINATE_BLOCKED = f"SELECT pg_terminate_backend(pid) FROM ({BLOCKED_SESSIONS}) stuck"
@@ -211,7 +212,7 @@ def test_only_the_invalid_order_of_a_batch_is_dead_lettered(harness: IntakeHarne
 
 
 def test_every_producer_gets_a_reply_after_an_intake_crash(harness: IntakeHarness) -> None:
-    """The first consumer is killed between commit and reply. PGMQ redelivers its messages after 30 s."""
+    """The first consumer is killed between commit and reply."""
     send(harness.client, range(1000))
     received: list[Reply] = []
 
@@ -219,7 +220,7 @@ def test_every_producer_gets_a_reply_after_an_intake_crash(harness: IntakeHarnes
         received.extend(harness.client.read_replies())
         return len({correlation_id for correlation_id, _ in received}) >= count
 
-    with harness.program.running("intake", **SLOW_REPLIES) as intake:
+    with harness.program.running("intake", **SLOW_REPLIES, **QUICK_REDELIVERY) as intake:
         await_that(lambda: len(harness.placed()) > 50, within_s=TIMEOUT_S)
         intake.process.kill()
         intake.process.wait(TIMEOUT_S)
@@ -233,7 +234,6 @@ def test_every_producer_gets_a_reply_after_an_intake_crash(harness: IntakeHarnes
 
 
 def test_intake_crash_during_a_write_stores_each_order_once(harness: IntakeHarness) -> None:
-    """PGMQ redelivers the killed consumer's messages after 30 s."""
     kill_while_it_writes(harness, range(500), roll_back=True)
     assert harness.placed() == {}
     kill_while_it_writes(harness, range(500, 1000), roll_back=False)
@@ -255,7 +255,7 @@ def test_intake_crash_during_a_write_stores_each_order_once(harness: IntakeHarne
 
 def kill_while_it_writes(harness: IntakeHarness, numbers: range, *, roll_back: bool) -> None:
     """Kill the consumer while its write is blocked. Unless `roll_back` is set, the server may still commit it."""
-    with harness.program.running("intake") as intake, harness.locked():
+    with harness.program.running("intake", **QUICK_REDELIVERY) as intake, harness.locked():
         send(harness.client, numbers)
         await_that(lambda: bool(harness.query(BLOCKED_SESSIONS)), within_s=TIMEOUT_S)
         intake.process.kill()

@@ -4,10 +4,11 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.kit.servers.postgres import memory_directory
 from tests.kit.servers.postgres_pair import PrimaryAndReplica
 
 
 @pytest.fixture
 def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PrimaryAndReplica]:
-    with PrimaryAndReplica(tmp_path_factory.mktemp("pair")) as pair:
+    with memory_directory(tmp_path_factory.mktemp("pair")) as directory, PrimaryAndReplica(directory) as pair:
         yield pair
