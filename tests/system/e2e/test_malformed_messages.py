@@ -1,7 +1,7 @@
 """Malformed and oversized messages do not crash consumers, exhaust memory or block valid orders."""
 
 import json
-import re
+import signal
 from base64 import b64encode
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
@@ -18,14 +18,15 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.infrastructure.encryption.person_key import OVERHEAD
 from tests.kit.corpus.messages import ORDERS, RISK, MessageCase, messages
 from tests.kit.corpus.pgmq_rows import malformed_rows
-from tests.kit.program import BackgroundProcess, Program, order_line
+from tests.kit.fork_server import PEAK_MEMORY_ENV
+from tests.kit.program import Program, order_line
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import amqp_connection
 
 pytestmark = [pytest.mark.process, pytest.mark.night]
 
-MAX_GROWTH_BYTES = 50_000_000
+MAX_PEAK_BYTES = 64_000_000  # the intake needs 48 MB with PGMQ; the largest message would take 75 MB to decode
 ROLES = ("intake", "dlq-consumer", "worker")
 DEAD_LETTERS = (
     "SELECT message_id, octet_length(body), octet_length(headers::text), body_size "
@@ -33,12 +34,6 @@ DEAD_LETTERS = (
 )
 PLACED = "SELECT substr(stream, 7) FROM events WHERE type = 'OrderPlaced'"
 Send = Callable[[MessageCase], bool]
-
-
-def peak_memory(process: BackgroundProcess) -> int:
-    """Return the process's peak resident memory in bytes."""
-    status = Path(f"/proc/{process.process.pid}/status").read_text(encoding="ascii")
-    return int(re.findall(r"VmHWM:\s+(\d+) kB", status)[0]) * 1024
 
 
 def over_amqp(url: str) -> Send:
@@ -94,10 +89,11 @@ class Consumers:
         self.observer = observer
         self.send = send
         self._stack = ExitStack()
-        gateway = f"http://{CLOSED_ADDRESS}"
-        self.roles = [
-            self._stack.enter_context(program.running(role, ORDERWRIGHT_GATEWAY_URL=gateway)) for role in ROLES
-        ]
+        self._folder = program.folder
+        self.roles = []
+        for role in ROLES:
+            environment = {"ORDERWRIGHT_GATEWAY_URL": f"http://{CLOSED_ADDRESS}", PEAK_MEMORY_ENV: f"{role}.peak"}
+            self.roles.append(self._stack.enter_context(program.running(role, **environment)))
 
     def query(self, query: str) -> list[tuple[Any, ...]]:
         return self.observer.execute(query.encode()).fetchall()
@@ -113,6 +109,14 @@ class Consumers:
         good = MessageCase(id=f"good {number}", verdict="taken", body=order_line(number))
         await_that(lambda: self.send(good), within_s=60)
         await_that(lambda: (f"A-{number}",) in self.query(PLACED), within_s=60)
+
+    def stop_and_measure(self) -> dict[str, int]:
+        """Return the peak of each role's allocations. Unlike resident memory, it does not depend on the allocator."""
+        for process in self.roles:
+            process.process.send_signal(signal.SIGTERM)
+        for process in self.roles:
+            process.process.wait(60)
+        return {role: int((self._folder / f"{role}.peak").read_text(encoding="ascii")) for role in ROLES}
 
     def close(self) -> None:
         self._stack.close()
@@ -163,7 +167,6 @@ def send_rows(consumers: Consumers) -> int:
 
 def test_consumers_survive_malformed_messages_with_bounded_memory(consumers: Consumers) -> None:
     consumers.place(1_000)
-    before = [peak_memory(role) for role in consumers.roles]
     rejected, accepted = send_all(consumers)
     rows = send_rows(consumers)
     without_id = {"id 32 megabytes"} if consumers.on_pgmq else set()  # too large to be parsed for its ID
@@ -176,5 +179,5 @@ def test_consumers_survive_malformed_messages_with_bounded_memory(consumers: Con
     assert all(body <= 65_536 + OVERHEAD and labels <= 262_144 for _, body, labels, _ in stored)
     assert max(size for *_, size in stored) >= 32_000_000 or consumers.on_pgmq
     assert [role.process.poll() for role in consumers.roles] == [None] * len(ROLES)
-    growth = {name: peak_memory(role) - old for name, role, old in zip(ROLES, consumers.roles, before, strict=True)}
-    assert max(growth.values()) < MAX_GROWTH_BYTES, growth
+    peaks = consumers.stop_and_measure()
+    assert max(peaks.values()) < MAX_PEAK_BYTES, peaks
