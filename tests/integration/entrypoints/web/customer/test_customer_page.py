@@ -7,10 +7,8 @@ from collections import Counter
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from urllib.parse import urlsplit
 
 import pytest
-from werkzeug.test import Client
 
 from orderwright import commands as c
 from orderwright.application.bundles.models import BundleComponent
@@ -33,10 +31,9 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from tests.kit.docs.page import Page
 from tests.kit.program import order_line
 from tests.kit.servers.http_gateways import http_gateways
-from tests.kit.web.browser import ParsedPage
+from tests.kit.web.visitor import KEY, URL, Visitor
 
-KEY, NEW_KEY = "k" * 32, "n" * 32
-URL = "https://shop.example/orders"
+NEW_KEY = "n" * 32
 HOME = {
     "name": "Test Customer",
     "street": "Hidden Lane 1",
@@ -45,36 +42,6 @@ HOME = {
     "country": "GB",
 }
 TEA = {"sku": "TEA", "name": "<b>Tea</b>", "quantity": 3, "amount": 1500}
-
-
-class Visitor:
-    """A browser on one link. `fields` holds the hidden fields of the last page."""
-
-    def __init__(self, application, url):
-        self.http, self.url, self.fields = Client(application), url, {}
-
-    def get(self, **options):
-        return self._read(self.http.get(self.url, **options))
-
-    def post(self, action, **fields):
-        data = {**self.fields, "action": action, **{name.replace("line_", "line-"): v for name, v in fields.items()}}
-        response = self.http.post(self.url, data=data)
-        return self.get() if response.status_code == 303 else self._read(response)
-
-    def unlock(self, code="sw1a1aa"):
-        """Enter the postal code, and keep a form token even if the page offers no form."""
-        text = self.post("unlock", postal_code=code)
-        if cookie := self.cookie():
-            self.fields["csrf"] = CustomerLinks(base_url=URL, keys=(KEY,)).sign("form", cookie.value)
-        return text
-
-    def cookie(self):
-        return self.http.get_cookie(COOKIE, path=urlsplit(self.url).path)
-
-    def _read(self, response):
-        self.response = response
-        self.fields |= dict(re.findall(r'name="(csrf|form)" value="(\w+)"', response.text))
-        return " ".join(ParsedPage(response.text).text.replace("\N{MULTIPLICATION SIGN}", "x").split())
 
 
 class Site:

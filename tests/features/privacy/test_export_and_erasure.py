@@ -1,0 +1,30 @@
+"""A customer's data is exported and erased, and the records of the money and of other customers stay."""
+
+import pytest
+
+from tests.kit.orders import BERLIN, BOSTON, order_document
+
+
+@pytest.fixture(autouse=True)
+def _two_customers(pipeline, monkeypatch):
+    pipeline.client.submit(order_document("o1", customer_id="c1", ship_to=BOSTON))
+    pipeline.client.submit(order_document("o2", customer_id="c2", ship_to=BERLIN))
+    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 0)  # an erasure waits this long
+
+
+def test_an_export_has_only_the_data_of_that_customer(run_command):
+    exported = run_command("customers export c1")
+    assert BOSTON["street"] in exported
+    assert BERLIN["street"] not in exported
+
+
+def test_a_customer_is_erased_only_after_the_order_has_closed(pipeline, run_command):
+    run_command("customers erase c1 --reason request --yes", code=3)
+    pipeline.run_until_idle()
+    assert BOSTON["street"] in run_command("orders show o1")
+
+    run_command("customers erase c1 --reason request --yes")
+    shown = run_command("orders show o1")
+    assert BOSTON["street"] not in shown
+    assert "EUR 44.99" in shown
+    assert BERLIN["street"] in run_command("orders show o2")
