@@ -582,7 +582,6 @@ class RiskAssessor(Protocol):
 
     def assess(self, request: AssessRisk) -> RiskVerdict:
         """Return the risk decision for an order."""
-        ...
 
 
 class PaymentGateway(Protocol):
@@ -594,23 +593,18 @@ class PaymentGateway(Protocol):
         Return `PaymentCaptured` if the shop's checkout already captured it, and `PaymentDeclined` with the code
         `MUST_ACT` if the customer has not completed it.
         """
-        ...
 
     def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
         """Capture all or part of an authorization."""
-        ...
 
     def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending:
         """Release the uncaptured remainder of an authorization."""
-        ...
 
     def refund(self, request: RefundPayment) -> PaymentRefunded | Refused | Pending:
         """Refund all or part of a capture."""
-        ...
 
     def inquire(self, request: PaymentRequest) -> PaymentAnswer | None:
         """Look up the result of an earlier request. Return None if the gateway has no record of it."""
-        ...
 
 
 class PaymentReader(Protocol):
@@ -618,7 +612,6 @@ class PaymentReader(Protocol):
 
     def read_payment(self, order_id: str, reference: str, /) -> PaymentState | None:
         """Return the payment's current state, or None if the order has no such payment."""
-        ...
 
 
 class Carrier(Protocol):
@@ -626,23 +619,18 @@ class Carrier(Protocol):
 
     def buy_label(self, request: BuyLabel) -> LabelBought | Refused | Pending:
         """Buy a shipping label."""
-        ...
 
     def refund_label(self, request: RefundLabel) -> LabelRefunded | Refused | Pending:
         """Refund an unused label."""
-        ...
 
     def hand_over(self, request: HandOverParcel) -> ParcelAccepted | Refused | Pending:
         """Ask the carrier to accept a parcel."""
-        ...
 
     def track(self, request: TrackParcel) -> ParcelStatus:
         """Return a parcel's tracking status."""
-        ...
 
     def inquire(self, request: ParcelRequest) -> ParcelAnswer | None:
         """Look up the result of an earlier request. Return None if the carrier has no record of it."""
-        ...
 
 
 class ReturnLabelCarrier(Protocol):
@@ -650,7 +638,6 @@ class ReturnLabelCarrier(Protocol):
 
     def buy_return_label(self, request: BuyLabel) -> LabelBought | Refused | Pending:
         """Buy a label from the customer to the warehouse."""
-        ...
 
 
 class Warehouse(Protocol):
@@ -658,19 +645,15 @@ class Warehouse(Protocol):
 
     def pick(self, request: PickParcel) -> PickAccepted | PickShort | Refused | Pending:
         """Ask the warehouse to ship a parcel."""
-        ...
 
     def follow(self, request: FollowPick) -> PickStatus:
         """Return the status of a pick."""
-        ...
 
     def stand_down(self, request: StandDownPick) -> PickStoodDown | Refused | Pending:
         """Cancel a pick. Return `Refused` if it is too late."""
-        ...
 
     def inquire(self, request: PickRequest) -> PickAnswer | None:
         """Look up the result of an earlier request. Return None if the warehouse has no record of it."""
-        ...
 
 
 class Notifier(Protocol):
@@ -678,7 +661,6 @@ class Notifier(Protocol):
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
         """Send one email to the customer."""
-        ...
 
 
 Request = (

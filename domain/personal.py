@@ -122,29 +122,23 @@ class KeyTable(Protocol):
 
     def find(self, lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
         """Return the existing rows by lookup hash."""
-        ...
 
     def find_with_orders(
         self, lookups: Sequence[bytes], order_ids: Sequence[str]
     ) -> tuple[Mapping[bytes, KeyRow], Collection[str] | None]:
         """Like `find`, and also return the IDs of the orders that exist, or None if that needs another round trip."""
-        ...
 
     def add(self, rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
         """Insert the rows and return them by lookup hash. If a row already exists, return the stored one.
 
         A new row has at most one email hash.
         """
-        ...
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:
         """Return the existing rows by owner."""
-        ...
 
     def add_emails(self, emails: Mapping[str, bytes]) -> None:
         """Add an email hash to each owner's row."""
-        ...
 
     def by_email(self, email: bytes) -> list[str]:
         """Return the owners with this email hash."""
-        ...

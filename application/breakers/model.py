@@ -262,27 +262,21 @@ class BreakerStore(Protocol):
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
         """Return the database time and every breaker that has ever changed."""
-        ...
 
     def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         """Write the breaker and its transitions if the stored version equals `after.version`.
 
         Return False otherwise.
         """
-        ...
 
     def add_call_counts(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
         """Add counts of calls that succeeded while closed, keyed by service and time slot (Unix time // `slot_s`)."""
-        ...
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
         """Return the median calls per second over the last hour's non-empty slots, or 0 if there is too little data."""
-        ...
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         """Count the due, unclaimed jobs of these steps, up to `limit`."""
-        ...
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
         """Return the recorded transitions, newest first."""
-        ...

@@ -15,11 +15,9 @@ class CallRates(Protocol):
 
     def take(self, dependency: str, wanted: int, rate: float) -> int:
         """Take up to `wanted` tokens. Return the number taken."""
-        ...
 
     def return_unused(self, dependency: str, count: int, rate: float) -> None:
         """Return unused tokens."""
-        ...
 
 
 class RateLimiter:

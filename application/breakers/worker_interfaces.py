@@ -15,11 +15,9 @@ class Gate(Protocol):
 
     def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
-        ...
 
     def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
         """Record the result of an admitted call."""
-        ...
 
 
 class Grants(Protocol):
@@ -30,15 +28,12 @@ class Grants(Protocol):
 
     def limited(self) -> frozenset[str]:
         """Return the services that require a grant because their breaker is not closed or they are rate limited."""
-        ...
 
     def grant(self, dependency: str, requested: int, /) -> int:
         """Return how many jobs of a limited service may be claimed now."""
-        ...
 
     def return_unused(self, dependency: str, count: int, /) -> None:
         """Return grants for which no job was found."""
-        ...
 
 
 class Breakers(Gate, Grants, Protocol):
@@ -46,15 +41,12 @@ class Breakers(Gate, Grants, Protocol):
 
     def refresh(self) -> None:
         """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""
-        ...
 
     def unhealthy(self) -> frozenset[str]:
         """Return the services whose breaker is not closed. Their failures do not use up a job's attempts."""
-        ...
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         """Return the (service, order ID) pairs that fail while other orders succeed. These do use up attempts."""
-        ...
 
 
 class AllClosed:

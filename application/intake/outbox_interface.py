@@ -40,16 +40,12 @@ class Outbox(Protocol):
 
         Rows that another process has locked are skipped. If `handle` raises an exception, all rows stay pending.
         """
-        ...
 
     def prune(self, retention: timedelta) -> int:
         """Delete one batch of rows that were forwarded more than `retention` ago, and return the number of rows."""
-        ...
 
     def backlog(self) -> tuple[int, timedelta]:
         """Return the number of pending orders and the age of the oldest. Reads no documents."""
-        ...
 
     def check_privileges(self) -> None:
         """Raise `StoreUnavailable` unless the database role can forward orders."""
-        ...

@@ -11,15 +11,12 @@ class AppendListener(Protocol):
 
     def listen(self, on_append: Callable[[], None]) -> None:
         """Call `on_append` from the listener's thread whenever an idle period ends."""
-        ...
 
     def can_sleep(self) -> bool:
         """Return True if a caller that finds no work may sleep, because the next append will wake it."""
-        ...
 
     def close(self) -> None:
         """Stop listening."""
-        ...
 
 
 class NullAppendListener:

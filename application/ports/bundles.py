@@ -19,12 +19,9 @@ class BundleStore(Protocol):
 
     def recipes(self, skus: Collection[str]) -> Recipes:
         """Return the recipes of those SKUs that are bundles, in one round trip at most."""
-        ...
 
     def page(self, after: str = "", limit: int | None = None) -> Recipes:
         """Return the recipes of the SKUs that follow `after`, sorted by SKU."""
-        ...
 
     def save(self, changes: Sequence[RecipeChange], actor: str) -> None:
         """Store the changes and their audit entries atomically, without checking them."""
-        ...

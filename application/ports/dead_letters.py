@@ -208,7 +208,6 @@ class DeadLetterStore(Protocol):
 
         Raises `Poison` if the database cannot store the headers.
         """
-        ...
 
     def page(
         self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
@@ -217,21 +216,17 @@ class DeadLetterStore(Protocol):
 
         With `newest`, the order is descending and `after=0` starts at the newest.
         """
-        ...
 
     def count(self, criteria: Filter) -> int: ...
 
     def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
         """Group the matching dead letters by cause, largest group first."""
-        ...
 
     def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
         """Return dead letters with bodies and headers. Unknown IDs are skipped."""
-        ...
 
     def transaction(self) -> AbstractContextManager["DeadLetterTransaction"]:
         """Open a transaction that changes dead letters and events together. It rolls back if the block raises."""
-        ...
 
 
 class DeadLetterTransaction(Transaction, Protocol):
@@ -242,10 +237,8 @@ class DeadLetterTransaction(Transaction, Protocol):
 
     def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
         """Lock dead letters until the transaction ends and return them without bodies."""
-        ...
 
     def resolve(self, notes: Sequence[Resolution]) -> None: ...
 
     def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Resolution) -> int:
         """Add an open dead letter with an edited body, linked to the original, and return its ID."""
-        ...

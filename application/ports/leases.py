@@ -69,36 +69,27 @@ class LeaseStore(Protocol):
 
     def register(self, name: str, time: timedelta) -> LeaseOwner:
         """Register a lease owner, which must renew within `time`."""
-        ...
 
     def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         """Acquire the lease without waiting. Return None if it is not free."""
-        ...
 
     def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         """Renew the owner's leases and return their fencing tokens, or None if its registration has expired."""
-        ...
 
     def is_connected(self, holder: LeaseOwner) -> bool:
         """Return False if the owner's liveness connection is known to be closed. Makes no request."""
-        ...
 
     def guard(self, transaction: Any, grant: Grant) -> None:  # noqa: ANN401 - depends on the adapter
         """Prevent a takeover until the transaction ends. Raises `LeaseLost` if the grant is no longer valid."""
-        ...
 
     def release(self, grant: Grant) -> bool:
         """Release the lease. Return False and change nothing if the grant is no longer valid."""
-        ...
 
     def unregister(self, holder: LeaseOwner) -> None:
         """Release all of the owner's leases and unregister it."""
-        ...
 
     def abandon(self, holder: LeaseOwner) -> None:
         """Drop the owner locally without updating the store. Other processes detect that it is gone."""
-        ...
 
     def rows(self) -> Sequence[LeaseRow]:
         """Return every lease that has not been released."""
-        ...

@@ -27,12 +27,9 @@ class PaymentBindings(Protocol):
 
     def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
         """Return the order of each payment that is bound."""
-        ...
 
     def bind(self, payment: str, order_id: str) -> str:
         """Bind the payment to the order unless it is already bound. Return the order that owns it."""
-        ...
 
     def installation(self) -> InstallationRecord:
         """Return the installation's record."""
-        ...

@@ -56,7 +56,6 @@ class SettingsStore(Protocol):
 
     def read(self) -> Revision:
         """Return the current revision, which is never older than one already returned to any caller."""
-        ...
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
         """Store `values` as version `expected + 1` if `expected` is the current version.
@@ -64,19 +63,15 @@ class SettingsStore(Protocol):
         `request` is an idempotency key: a repeated call returns the revision that it first created, even after later
         changes. Raises `StaleVersion` on a conflict and `CommandRefused` for invalid input.
         """
-        ...
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
         """Return up to `limit` changes older than version `before`, newest first."""
-        ...
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
         """Wait for a version greater than `after` and return it, or return None on timeout."""
-        ...
 
     def close(self) -> None:
         """Close all connections and interrupt any `wait` in progress."""
-        ...
 
 
 def serialize_settings(values: Mapping[str, Value], *, who: str, why: str, request: str) -> str:

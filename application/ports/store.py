@@ -134,17 +134,14 @@ class EventReader(Protocol):
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         """Return each stream's events after the given version, in stream order."""
-        ...
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
         """Return all order, payment, process and fulfillment events of these orders, in stream order."""
-        ...
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
         """Return the events after a position in global order, up to the low-water mark at most."""
-        ...
 
     def period_positions(self, since: datetime, until: datetime | None = None) -> range:
         """Return the smallest range of positions that contains every visible event of a period, including both ends.
@@ -152,15 +149,12 @@ class EventReader(Protocol):
         The range can also contain events of other times, because `recorded_at` can decrease. It is final only up to a
         low-water mark that was read before this call. The cost depends on the period, not on the length of the log.
         """
-        ...
 
     def low_water_mark(self) -> int:
         """Return a position at or below which no new event can appear; 0 while the first appends are in progress."""
-        ...
 
     def head(self) -> int:
         """Return the highest visible position. Lower positions may still be uncommitted."""
-        ...
 
 
 class QueryStore(EventReader, Protocol):
@@ -187,15 +181,12 @@ class EventStore(EventReader, Protocol):
         Raises `StoreUnavailable` if the call failed or its outcome is unknown, and `Poison` if an event cannot be
         stored.
         """
-        ...
 
     def read_imported_orders(self, numbers: Sequence[str]) -> Sequence[RecordedEvent]:
         """Return the `OrderPlaced` events whose `shop_order_number` is one of these, oldest first."""
-        ...
 
     def now(self) -> datetime:
         """Return the database time, extrapolated from its last response with a monotonic clock."""
-        ...
 
 
 class StockStore(Protocol):
@@ -203,51 +194,39 @@ class StockStore(Protocol):
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
         """Return the existing snapshots with their versions, omitting any that do not match the stream's events."""
-        ...
 
     def save_snapshots(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
         """Save snapshots. Each must be computed from committed events only."""
-        ...
 
     def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
         """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
-        ...
 
     def booked(self, commands: Sequence[tuple[str, str]]) -> Mapping[str, StockEvent]:
         """Given (stream, command ID) pairs, return each command's last event in that stream. Unused IDs are omitted."""
-        ...
 
     def versions(self) -> Mapping[str, int]:
         """Return the versions of all stock streams, as of one instant."""
-        ...
 
     def moved_by(self, streams: Collection[str], time: datetime) -> Sequence[str]:
         """Return those of the streams that had a movement or an incoming transfer at or before this time."""
-        ...
 
     def versions_before(self, times: Mapping[str, datetime]) -> Mapping[str, int]:
         """Return the version that each stream had just before the given time."""
-        ...
 
     def bookings(self, after: Mapping[str, int]) -> Sequence[tuple[str, int, BookingEvent]]:
         """Return the stream, version and event of each booking after the given versions, in global order."""
-        ...
 
     def released_parcels(self, times: Mapping[str, datetime]) -> Mapping[str, Sequence[str]]:
         """Return the fulfillment IDs that have released units in each stream since the given time, if there are any."""
-        ...
 
     def received(self, deliveries: Sequence[tuple[str, str]]) -> Mapping[tuple[str, str], int]:
         """Return the units received per (stream, delivery ID). Those never expected or received are omitted."""
-        ...
 
     def announcements(self, delivery: str) -> Mapping[str, StockExpected]:
         """Return the first announcement of this delivery in each stream that has one, sorted by stream."""
-        ...
 
     def warehouses(self) -> Sequence[str]:
         """Return the IDs of all warehouses that have stock events, whether or not they are configured."""
-        ...
 
 
 class Transaction(Protocol):
@@ -255,7 +234,6 @@ class Transaction(Protocol):
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
         """Lock consistency keys in a fixed order until commit, then read the streams after the given versions."""
-        ...
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]: ...
 
@@ -272,7 +250,6 @@ class StockTransaction(Transaction, Protocol):
 
     def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
         """Make these orders' `allocate` jobs due after `delay`, except those already due, running or dead-lettered."""
-        ...
 
 
 class JobQueue(Protocol):
@@ -280,31 +257,24 @@ class JobQueue(Protocol):
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim the due jobs of these orders. The attempt is counted at claim time."""
-        ...
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim overdue jobs of any order that no worker has picked up."""
-        ...
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim due jobs, oldest first, even if a wake-up was recently sent for them."""
-        ...
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         """Claim one suspected poison job, whose last two owners both crashed. Other claim methods skip such jobs."""
-        ...
 
     def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         """Return whether a suspected poison job of these steps has been due for the given time."""
-        ...
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         """Restore the attempts that these steps lost to an outage since `since`. Return the number of jobs."""
-        ...
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         """Exclude an outage's duration from the age of failures that preceded it. Return the number of jobs."""
-        ...
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
@@ -313,7 +283,6 @@ class JobQueue(Protocol):
 
         A returned job is skipped by later calls for a while.
         """
-        ...
 
     def requeue_orphans(self, *, thorough: bool = False) -> int:
         """Requeue the jobs of dead lease owners and return their number.
@@ -322,20 +291,15 @@ class JobQueue(Protocol):
         The call is cheap while all owners are alive. `thorough` scans every claimed job, to also find owners that are
         no longer registered.
         """
-        ...
 
     def register(self, name: str, lease: timedelta) -> LeaseOwner:
         """Register a lease owner for the duration `lease`."""
-        ...
 
     def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
         """Renew the lease. Return False if it has expired, in which case other workers may own its jobs."""
-        ...
 
     def clear_false_crashes(self, former: LeaseOwner) -> int:
         """Report that an owner presumed dead is alive: release its jobs and undo the crashes counted against them."""
-        ...
 
     def release(self, holder: LeaseOwner) -> int:
         """Release the owner's jobs, restore their attempts and unregister it. Return the number of jobs."""
-        ...

@@ -28,11 +28,9 @@ class OrderIndex(Protocol):
 
     def of(self, owners: Collection[str]) -> Sequence[str]:
         """Return the IDs of the orders of these key owners."""
-        ...
 
     def all(self) -> Iterator[str]:
         """Yield the ID of every order."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

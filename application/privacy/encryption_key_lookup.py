@@ -21,39 +21,30 @@ class Keys(Protocol):
 
     def of_person(self, lookup: bytes) -> list[KeyRow]:
         """Return a customer's keys, including withdrawn but not destroyed ones."""
-        ...
 
     def withdraw(self, owners: Sequence[str]) -> None:
         """Stop using these keys for new data."""
-        ...
 
     def reinstate(self, owners: Sequence[str]) -> None:
         """Undo `withdraw`."""
-        ...
 
     def destroy(self, owners: Sequence[str]) -> int:
         """Destroy the keys, making their data permanently unreadable. Return the number destroyed."""
-        ...
 
     def page(self, *, after: str = "", limit: int = 1000) -> list[KeyRow]:
         """Return a page of the keys that are not destroyed, ordered by owner."""
-        ...
 
     def sample(self, limit: int) -> list[KeyRow]:
         """Return customer keys, starting with those most likely to have a stale email link."""
-        ...
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:
         """Return the existing rows by owner, including destroyed keys."""
-        ...
 
     def add_emails(self, emails: Mapping[str, bytes]) -> None:
         """Add an email hash to each owner's row."""
-        ...
 
     def remove_emails(self, owner: str, emails: Sequence[bytes]) -> None:
         """Remove email hashes from the owner's row."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

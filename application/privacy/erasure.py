@@ -33,7 +33,6 @@ class ErasableDeadLetters(DeadLetterStore, Protocol):
 
     def erase(self, ids: Sequence[int]) -> None:
         """Erase the body, headers and operator notes."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

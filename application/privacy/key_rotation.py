@@ -14,11 +14,9 @@ class WrappedKeys(Protocol):
 
     def needing_rewrap(self, master: str, limit: int) -> Sequence[KeyRow]:
         """Return up to `limit` keys that are wrapped by a different master key."""
-        ...
 
     def rewrap(self, former: Sequence[KeyRow], rows: Sequence[KeyRow]) -> int:
         """Store rewrapped keys, skipping any that changed concurrently. Return the number stored."""
-        ...
 
 
 def rewrap_keys(

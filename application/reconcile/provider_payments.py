@@ -28,18 +28,15 @@ class PaymentListing(Protocol):
 
     def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
         """Yield the payments created at or after `since`."""
-        ...
 
     def changed_pages(self, since: datetime, references: Collection[str]) -> Iterator[Sequence[ProviderPayment]]:
         """Yield the payments that were created or changed since then, and those with these references, once each.
 
         Raises `CommandRefused` if the provider no longer knows the changes of that time.
         """
-        ...
 
     def get(self, reference: str) -> ProviderPayment | None:
         """Fetch one payment, or return None if the provider does not know it."""
-        ...
 
 
 @dataclass(slots=True)

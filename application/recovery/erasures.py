@@ -22,7 +22,6 @@ class Restores(Protocol):
 
     def erasures_to_repeat(self) -> tuple[datetime, datetime] | None:
         """Return the period whose erasures may have been undone, or None."""
-        ...
 
     def mark_erasures_repeated(self, at: datetime) -> None: ...
 

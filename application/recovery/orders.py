@@ -48,17 +48,14 @@ class Providers(Protocol):
 
     def list_payments(self, since: datetime) -> Iterable[ListedCall] | None:
         """Return the payment operations since then, or None if the gateway has no list."""
-        ...
 
     def list_labels(self, since: datetime) -> Iterable[ListedCall]:
         """Return the labels bought since then, if the carrier has a list."""
-        ...
 
     def find(self, request: FindLostCalls) -> Answer: ...
 
     def without_history(self, controls: Mapping[str, str]) -> Iterable[str]:
         """Return the services whose lookups do not find their key in `controls`."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

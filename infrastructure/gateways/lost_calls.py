@@ -41,11 +41,9 @@ class PaymentHistory(Protocol):
 
     def list_calls(self, since: datetime) -> Iterator[ListedCall]:
         """Yield at least one operation of each order whose payment was created or refunded since then."""
-        ...
 
     def calls_of(self, request: FindLostCalls) -> Iterable[LostCall]:
         """Return the order's operations."""
-        ...
 
 
 @runtime_checkable
@@ -54,15 +52,12 @@ class LabelHistory(Protocol):
 
     def list_calls(self, since: datetime) -> Iterator[ListedCall]:
         """Yield the labels bought since then, and make `find_label` find them."""
-        ...
 
     def link_labels(self, since: datetime, until: datetime) -> bool:
         """Do a short part of the work of `list_calls`. Return whether the whole period is covered."""
-        ...
 
     def find_label(self, key: str) -> LostCall | None:
         """Return the label that was bought with this key."""
-        ...
 
 
 class Providers(Protocol):

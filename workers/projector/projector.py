@@ -82,7 +82,6 @@ class Projections(Protocol):
 
         Raises `Transient` if the store is unavailable. The call can then be retried.
         """
-        ...
 
     def close(self) -> None: ...
 

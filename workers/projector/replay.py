@@ -16,11 +16,9 @@ class Rebuild(Protocol[Outcome_co]):
 
     def fill(self) -> tuple[int, int]:
         """Apply the next page of events. Return (done, total)."""
-        ...
 
     def switch(self) -> Sequence[Outcome_co]:
         """Replace the old read models with the rebuilt ones. Return one outcome per projection."""
-        ...
 
 
 class Replay(Generic[Outcome_co]):

@@ -20,11 +20,9 @@ class WakeUpSource(Protocol):
 
     def is_connected(self) -> bool:
         """Return whether wake-ups can currently reach the worker."""
-        ...
 
     def restrict_to(self, steps: frozenset[Step]) -> None:
         """Deliver wake-ups for these steps only."""
-        ...
 
 
 class UnfilteredWakeUps:

@@ -30,7 +30,6 @@ class WorkerStore(TransactionalStore, JobQueue, LeaseOwnerRegistry, Protocol):
 
     def latest_restore(self) -> Restore | None:
         """Return the latest restore or failover, as of the last registration or change of timeline."""
-        ...
 
 
 class Calls(Protocol):
@@ -40,11 +39,9 @@ class Calls(Protocol):
 
     def poll(self) -> None:
         """Abandon calls that have exceeded the timeout."""
-        ...
 
     def cancel(self) -> list[Call]:
         """Remove and return the calls that have not started."""
-        ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
