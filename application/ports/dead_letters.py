@@ -8,7 +8,7 @@ Events about a failed job are stored with the customer order that the job belong
 belong to a customer order, so each rejected message has its own event stream.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -18,7 +18,7 @@ from typing import Protocol
 from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
-from orderwright.domain.process.core.jobs import DeadLetter, JobKey
+from orderwright.domain.process.core.jobs import JobKey
 
 BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""
@@ -140,54 +140,6 @@ class Filter:
     """
 
     terms: tuple[FilterTerm, ...] = ()
-
-
-def dead_letter(record: DeadLetterRecord) -> DeadLetter:
-    """Flatten a record into plain columns, for tests and audits."""
-    order_id, step, part, ordinal = record.run or (None, None, None, None)
-    return DeadLetter(
-        id=record.id,
-        kind=record.kind,
-        order_id=order_id,
-        step=step,
-        part=part,
-        ordinal=ordinal,
-        attempts=record.attempts,
-        reason=record.reason,
-        origin=record.origin,
-        body=record.body,
-        first_tried_at=record.first_tried_at,
-        died_at=record.died_at,
-    )
-
-
-def matches(criteria: Filter, record: DeadLetterRecord) -> bool:
-    """Return whether the dead letter satisfies every condition."""
-    return all(_term_matches(term, record) for term in criteria.terms)
-
-
-def _term_matches(term: FilterTerm, record: DeadLetterRecord) -> bool:
-    if term.field in {"since", "until"}:
-        return (record.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
-    value = _FIELD_GETTERS[term.field](record)
-    if term.within:
-        found = any(str(substring).lower() in str(value or "").lower() for substring in term.values)
-    else:
-        found = value in term.values
-    return found is not term.negated
-
-
-_FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
-    "id": lambda record: record.id,
-    "kind": lambda record: record.kind,
-    "state": lambda record: record.state.value,
-    "step": lambda record: record.run.step.value if record.run else None,
-    "order": lambda record: record.run.order_id if record.run else None,
-    "reason": lambda record: record.reason,
-    "cause": lambda record: record.cause,
-    "group": lambda record: record.group,
-    "queue": lambda record: record.origin,
-}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

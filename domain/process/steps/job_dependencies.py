@@ -37,11 +37,6 @@ class JobFilter(list[Step]):
         """Return `steps` as a filter."""
         return steps if isinstance(steps, JobFilter) else cls(steps)
 
-    def matches(self, job: JobRow) -> bool:
-        """Return whether the filter selects the job. The job queue's SQL applies the same test."""
-        step = job.key.step
-        return step in self and self.only in {None, job.dependency} and (job.dependency or step) not in self.excluded
-
 
 def jobs_calling(dependency: str, steps: Iterable[Step] = Step) -> JobFilter:
     """Select the jobs of these steps that call the service."""

@@ -33,6 +33,7 @@ from tests.faults.simulation.trace import Trace
 from tests.faults.simulation.users import Users
 from tests.kit.memory.breakers import MemoryBreakers
 from tests.kit.memory.customer_keys import MemoryPersonKeys
+from tests.kit.memory.job_table import selects
 
 T = TypeVar("T")
 
@@ -115,7 +116,7 @@ class World:
         """Count the due, unclaimed runs of these steps, up to `limit`."""
         now = self.database.time()
         rows = self.database.store._work.rows()
-        return min(limit, sum(r.state == "ready" and r.due_at <= now and JobFilter.of(steps).matches(r) for r in rows))
+        return min(limit, sum(r.state == "ready" and r.due_at <= now and selects(JobFilter.of(steps), r) for r in rows))
 
     def should_inject(self, kind: str) -> bool:
         """Decide whether to inject a fault of this kind now."""

@@ -1,6 +1,6 @@
 """In-memory fake of the dead letter store. The event store's lock serializes its transactions."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -8,9 +8,9 @@ from orderwright.application.ports.dead_letters import (
     DeadLetterGroup,
     DeadLetterRecord,
     Filter,
+    FilterTerm,
     RejectedMessage,
     Resolution,
-    matches,
 )
 from tests.kit.memory.store import MemoryStore, MemoryTransaction
 
@@ -85,3 +85,32 @@ def _group(records: Sequence[DeadLetterRecord]) -> DeadLetterGroup:
         first_died_at=min(record.first_died_at for record in records),
         died_at=max(record.died_at for record in records),
     )
+
+
+def matches(criteria: Filter, record: DeadLetterRecord) -> bool:
+    """Return whether the dead letter satisfies every condition."""
+    return all(_term_matches(term, record) for term in criteria.terms)
+
+
+def _term_matches(term: FilterTerm, record: DeadLetterRecord) -> bool:
+    if term.field in {"since", "until"}:
+        return (record.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
+    value = _FIELD_GETTERS[term.field](record)
+    if term.within:
+        found = any(str(substring).lower() in str(value or "").lower() for substring in term.values)
+    else:
+        found = value in term.values
+    return found is not term.negated
+
+
+_FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
+    "id": lambda record: record.id,
+    "kind": lambda record: record.kind,
+    "state": lambda record: record.state.value,
+    "step": lambda record: record.run.step.value if record.run else None,
+    "order": lambda record: record.run.order_id if record.run else None,
+    "reason": lambda record: record.reason,
+    "cause": lambda record: record.cause,
+    "group": lambda record: record.group,
+    "queue": lambda record: record.origin,
+}

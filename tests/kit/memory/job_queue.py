@@ -5,13 +5,13 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import count
 
-from orderwright.application.ports.dead_letters import dead_letter
+from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step
 from orderwright.domain.process.steps.job_dependencies import JobFilter
 from tests.kit.memory.dead_letter_table import DeadLetterTable
-from tests.kit.memory.job_table import JobTable
+from tests.kit.memory.job_table import JobTable, selects
 from tests.kit.memory.undo_log import UndoLog
 
 LEASE_RETENTION = timedelta(hours=1)
@@ -56,12 +56,12 @@ class MemoryJobQueue:
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
+            rows = [row for row in self._work.rows() if row.state != "dead" and selects(JobFilter.of(steps), row)]
             return sum(self._work.restore_attempts(row, since) for row in rows)
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         with self._changes.atomic():
-            rows = [row for row in self._work.rows() if row.state != "dead" and JobFilter.of(steps).matches(row)]
+            rows = [row for row in self._work.rows() if row.state != "dead" and selects(JobFilter.of(steps), row)]
             return sum(self._work.exclude_outage_time(row, began, ended) for row in rows)
 
     def take_due_wakeups(
@@ -144,7 +144,7 @@ class MemoryJobQueue:
     def dead_letters(self) -> list[DeadLetter]:
         """Return all dead letters, oldest first."""
         with self._changes.atomic():
-            return [dead_letter(record) for record in self.dead_letter_table.all()]
+            return [_flatten(record) for record in self.dead_letter_table.all()]
 
     def enqueue_missing(self, wants: Iterable[DesiredJob]) -> int:
         """Insert missing runs, as `work rebuild` does, and return their number."""
@@ -156,3 +156,22 @@ class MemoryJobQueue:
         for row in rows:
             self._work.requeue(row, keep_attempt=keep_attempt)
         return len(rows)
+
+
+def _flatten(record: DeadLetterRecord) -> DeadLetter:
+    """Flatten a record into plain columns."""
+    order_id, step, part, ordinal = record.run or (None, None, None, None)
+    return DeadLetter(
+        id=record.id,
+        kind=record.kind,
+        order_id=order_id,
+        step=step,
+        part=part,
+        ordinal=ordinal,
+        attempts=record.attempts,
+        reason=record.reason,
+        origin=record.origin,
+        body=record.body,
+        first_tried_at=record.first_tried_at,
+        died_at=record.died_at,
+    )

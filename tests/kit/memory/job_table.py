@@ -148,7 +148,7 @@ class JobTable:
 
     def _ready(self, rows: Iterable[JobRow], steps: Sequence[Step]) -> list[JobRow]:
         now, selected = self._clock(), JobFilter.of(steps)
-        return [row for row in rows if row.state == "ready" and row.due_at <= now and selected.matches(row)]
+        return [row for row in rows if row.state == "ready" and row.due_at <= now and selects(selected, row)]
 
     def _settle(self, settled: JobDisposition) -> None:
         row = self._row(settled.key)
@@ -243,3 +243,10 @@ def _in_partitions(row: JobRow, partitions: PartitionSet | None, now: datetime) 
 def _requeued(row: JobRow, *, keep_attempt: bool, due: datetime) -> JobRow:
     attempts = row.attempts if keep_attempt else row.attempts - 1
     return row._replace(state="ready", attempts=attempts, due_at=due, wake_at=due, holder=None, epoch=None)
+
+
+def selects(selected: JobFilter, job: JobRow) -> bool:
+    """Return whether the filter selects the job. The job queue's SQL applies the same test."""
+    step = job.key.step
+    has_dependency = selected.only in {None, job.dependency}
+    return step in selected and has_dependency and (job.dependency or step) not in selected.excluded
