@@ -16,15 +16,16 @@ from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
-from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
 from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.custom_steps.events import CustomStepReturned, CustomStepSignaled
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import EditRequested, OrderClosed, OrderEdited, OutcomeCorrected
+from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
@@ -194,6 +195,14 @@ class OrderDetailQuery:
             backorder=order_status.describe_backorder(view, self.promises.of_orders([view])[0]),
             returns=order_status.describe_open_returns(view),
         )
+
+
+def summarize(event: object) -> str:
+    """Return the event's one-line summary."""
+    if not isinstance(event, TimelineEvent):
+        raise Poison(f"{type(event).__name__} is not an order event")
+    edit = edit_of(event)
+    return f"second payment for edit {edit}: {event.summary()}" if edit else event.summary()
 
 
 def _with_payers(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:

@@ -84,8 +84,6 @@ class EmbeddedStatus:
 
     running: bool
     pid: int | None
-    owner_pid: int | None
-    data_major: int | None
 
 
 class EmbeddedPostgres:
@@ -152,13 +150,8 @@ class EmbeddedPostgres:
             self._reap()
 
     def status(self) -> EmbeddedStatus:
-        server, owner = find_postmaster(self._layout), self._layout.owner()
-        return EmbeddedStatus(
-            running=server is not None and server.ready,
-            pid=None if server is None else server.pid,
-            owner_pid=None if owner is None else owner.pid,
-            data_major=self._layout.major(),
-        )
+        server = find_postmaster(self._layout)
+        return EmbeddedStatus(running=server is not None and server.ready, pid=None if server is None else server.pid)
 
     def __enter__(self) -> ServerAddress:
         return self.start()

@@ -5,15 +5,13 @@ Queries for lists return a limited number of rows at a time and use keyset pagin
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any
 
 from msgspec import convert
 from psycopg.sql import SQL
 
-from orderwright.application.projections import order_timeline, query_interface
-from orderwright.application.projections.envelope import from_recorded
+from orderwright.application.projections import query_interface
 from orderwright.application.projections.order_stages import OPEN_STAGES, STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain.process.core.actions import Action
@@ -21,7 +19,6 @@ from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queue
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
 from orderwright.infrastructure.postgres.database import Connection, Database
-from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.projections.order_list import count_backordered, period_totals, statements
 from orderwright.infrastructure.postgres.queries import load
 
@@ -30,33 +27,12 @@ _SEARCH = load("order_list")["search"]
 _ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
 
-@dataclass(frozen=True, slots=True)
-class TimelineEntry:
-    """One event of an order, with a human-readable summary."""
-
-    order_id: str
-    position: int
-    at: datetime
-    stream: str
-    version: int
-    type: str
-    summary: str
-
-
 class ReadModelQueries:
     """Runs queries on a shared connection pool. Thread-safe. `supplied` are the SKUs of untracked warehouses."""
 
     def __init__(self, database: Database, supplied: Iterable[str] = ()) -> None:
         self._database = database
         self._supplied = {"supplied": list(supplied)}
-
-    def list_orders(
-        self, criteria: query_interface.OrderFilter | None = None, *, limit: int = 50, before: int | None = None
-    ) -> list[OrderSummary]:
-        """Return orders, newest first. `before` is the last `placed_position` of the previous page."""
-        return [
-            order.summary for order in self.page(criteria or query_interface.OrderFilter(), limit=limit, before=before)
-        ]
 
     def page(
         self, criteria: query_interface.OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
@@ -122,11 +98,6 @@ class ReadModelQueries:
         for row in self._rows("summaries", {"orders": [order_id]}):
             return OrderSummary(*row)
         return None
-
-    def timeline(self, order_id: str, *, after: int = 0, limit: int = 1000) -> list[TimelineEntry]:
-        """Return an order's events after a position, oldest first. Reads the event store, so it never lags."""
-        rows = decode_rows(self._rows("timeline", {"order_id": order_id, "after": after, "limit": limit}))
-        return [TimelineEntry(*row) for row in order_timeline.project(map(from_recorded, rows))]
 
     def stock(
         self,

@@ -57,13 +57,6 @@ WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking' AND NOT s
 ORDER BY s.placed_position, 2
 LIMIT %(limit)s
 
--- name: timeline
-SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
-FROM events_of_orders(ARRAY[%(order_id)s::text]) AS e
-WHERE e.position > %(after)s
-ORDER BY e.position
-LIMIT %(limit)s
-
 -- name: stock
 SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, greatest(l.available, 0), l.received, l.shipped,
     l.adjusted, l.updated_at, l.transferred, coalesce(d.incoming, 0), coalesce(d.in_transit, 0), l.known

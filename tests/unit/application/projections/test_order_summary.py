@@ -6,7 +6,8 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.projections import order_summary, order_timeline
+from orderwright.application.orders.order_detail import summarize
+from orderwright.application.projections import order_summary
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
@@ -145,7 +146,7 @@ def test_failed_step_is_listed_until_retried() -> None:
 
 @given(HISTORIES)
 def test_timeline_contains_no_personal_data(generator: HistoryGenerator) -> None:
-    lines = "\n".join(row[-1] for row in order_timeline.project(order_envelopes(generator)))
+    lines = "\n".join(summarize(envelope.event) for envelope in order_envelopes(generator))
     assert not [word for word in ("Ada", "Secret", "tok_", "ring", "customer-", "eve", "called") if word in lines]
 
 

@@ -233,12 +233,16 @@ def test_projector_waits_for_an_append_in_progress(database: str) -> None:
     assert {line.lag_events for line in status(database)} == {0}
 
 
+def summaries(read: ReadModelQueries, criteria: OrderFilter, *, limit: int = 50, before: int | None = None):
+    return [order.summary for order in read.page(criteria, limit=limit, before=before)]
+
+
 def test_orders_are_listed_newest_first_and_page_by_page(database: str) -> None:
     store_events(database, generate_history(12, 400).appended)
     catch_up(database)
     read = queries(database)
     order_ids, before = list[str](), None
-    while page := read.list_orders(limit=3, before=before):
+    while page := summaries(read, OrderFilter(), limit=3, before=before):
         order_ids += [row.order_id for row in page]
         before = page[-1].placed_position
     assert order_ids == [
@@ -279,7 +283,7 @@ def test_filters_return_matching_orders_across_pages(
         f"SELECT order_id FROM order_summary_v1 s WHERE {condition} ORDER BY placed_position DESC",
     )
     order_ids, before = list[str](), None
-    while page := many_orders.list_orders(criteria, limit=3, before=before):
+    while page := summaries(many_orders, criteria, limit=3, before=before):
         order_ids += [row.order_id for row in page]
         before = page[-1].placed_position
     assert order_ids == [row[0] for row in rows]
@@ -294,7 +298,7 @@ def test_prefix_search_finds_orders_beyond_the_recent_scan_limit(
     )[0]
     monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.RECENT_SCAN_LIMIT", 2)
     monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.COMMON_PREFIX_THRESHOLD", 1)
-    assert oldest in [row.order_id for row in many_orders.list_orders(OrderFilter(prefix=oldest))]
+    assert oldest in [row.order_id for row in summaries(many_orders, OrderFilter(prefix=oldest))]
 
 
 def test_status_lists_match_the_table_constraints(database: str) -> None:
@@ -327,14 +331,6 @@ def many_orders(module_database: str) -> ReadModelQueries:
     return queries(module_database)
 
 
-def test_timeline_lists_the_events_of_an_order_in_sequence(many_orders: ReadModelQueries) -> None:
-    (order,) = many_orders.list_orders(OrderFilter(stage="closed"), limit=1)
-    entries = many_orders.timeline(order.order_id)
-    assert [entry.position for entry in entries] == sorted(entry.position for entry in entries)
-    assert (entries[0].type, entries[-1].position) == ("OrderPlaced", order.position)
-    assert many_orders.timeline(order.order_id, after=entries[2].position, limit=2) == entries[3:5]
-
-
 def test_stock_is_listed_by_warehouse_and_sku(many_orders: ReadModelQueries) -> None:
     everything = many_orders.stock()
     assert [(row.warehouse, row.sku) for row in everything] == sorted((row.warehouse, row.sku) for row in everything)
@@ -346,9 +342,8 @@ def test_stock_is_listed_by_warehouse_and_sku(many_orders: ReadModelQueries) -> 
     assert many_orders.stock(after=(first.warehouse, first.sku)) == everything[1:]
 
 
-def test_unknown_order_has_no_summary_or_timeline(many_orders: ReadModelQueries) -> None:
+def test_unknown_order_has_no_summary(many_orders: ReadModelQueries) -> None:
     assert many_orders.get_order("nobody") is None
-    assert many_orders.timeline("nobody") == []
 
 
 def test_totals_add_up_to_the_orders(many_orders: ReadModelQueries) -> None:

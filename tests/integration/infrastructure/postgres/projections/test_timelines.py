@@ -2,12 +2,10 @@
 
 import psycopg
 
-from orderwright.application.projections import order_timeline
-from orderwright.application.projections.envelope import make_envelope
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, partition, status, verify
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.paths import ROOT
-from tests.kit.postgres.projections import NAMES, catch_up, execute, queries
+from tests.kit.postgres.projections import NAMES, catch_up, execute
 
 MIGRATION = next((ROOT / "migrations").glob("*_timelines_from_events.sql"))
 NAME = ["order_timeline"]
@@ -27,23 +25,6 @@ def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -
     assert execute(database, "SELECT to_regclass('order_timeline_v1')") == [(None,)]
     assert {name for (name,) in execute(database, "SELECT name FROM checkpoints")} == set(NAMES)
     assert verify(database) == []
-
-
-def test_timeline_matches_the_rows_of_the_former_table(database: str) -> None:
-    history = generate_history(84, 300).appended
-    store_events(database, history)
-    rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
-    envelopes = [
-        make_envelope(at, stream, n, event, time)
-        for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)
-    ]
-    stored = order_timeline.project(envelope for envelope in envelopes if envelope.category != "stock")
-    read = queries(database)
-    for order_id in {row[0] for row in stored}:
-        entries = [
-            (e.order_id, e.position, e.at, e.stream, e.version, e.type, e.summary) for e in read.timeline(order_id)
-        ]
-        assert entries == [row for row in stored if row[0] == order_id]
 
 
 def test_retired_projection_name_is_accepted_and_ignored(database: str) -> None:
