@@ -41,23 +41,18 @@ class ApiTokens:
         """Create a token and return its secret. Raises `CommandRefused` if the name was ever used."""
         secret = f"ow_{secrets.token_hex(32)}"
         arguments = {"name": name, "sha256": _hash(secret), "scopes": sorted(set(map(str, scopes))), "actor": actor}
-        with self._database.connection() as connection:
-            if not connection.execute(_SQL["create"], arguments).rowcount:
-                raise CommandRefused(
-                    f"the name {name} is already used by an active or revoked token; choose another name"
-                )
+        if not self._database.execute(_SQL["create"], arguments):
+            raise CommandRefused(f"the name {name} is already used by an active or revoked token; choose another name")
         return secret
 
     def revoke(self, name: str, *, actor: str) -> None:
         """Revoke a token. Raises `NotFound`."""
-        with self._database.connection() as connection:
-            if not connection.execute(_SQL["revoke"], {"name": name, "actor": actor}).rowcount:
-                raise NotFound(f"there is no token {name}; see `orderwright tokens list`")
+        if not self._database.execute(_SQL["revoke"], {"name": name, "actor": actor}):
+            raise NotFound(f"there is no token {name}; see `orderwright tokens list`")
 
     def all(self) -> list[ApiToken]:
         """Return all tokens, sorted by name."""
-        with self._database.connection() as connection:
-            return [ApiToken(*row) for row in connection.execute(_SQL["all"])]
+        return [ApiToken(*row) for row in self._database.rows(_SQL["all"])]
 
     def authenticate(self, secret: str) -> ApiToken | None:
         """Return the active token with this secret, if there is one, and record its use."""

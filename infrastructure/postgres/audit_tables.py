@@ -32,8 +32,7 @@ class PostgresAuditTables:
         """Yield the rows without their first column, which is the primary key."""
         page = {"since": since or "-infinity", "until": until or "infinity", "before": 2**63 - 1, "limit": PAGE_SIZE}
         while True:
-            with self._database.connection() as connection:
-                rows = connection.execute(_SQL[name], page, prepare=False).fetchall()
+            rows = self._database.rows(_SQL[name], page, prepare=False)
             yield from (row[1:] for row in rows)
             if len(rows) < PAGE_SIZE:
                 return

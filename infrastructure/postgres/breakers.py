@@ -50,8 +50,7 @@ class PostgresBreakers:
         self._database = database
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        with self._database.connection() as connection:
-            rows = connection.execute(_SQL["read"], binary=True).fetchall()
+        rows = self._database.rows(_SQL["read"], binary=True)
         breakers = [_breaker_from_row(row) for _, *row in rows if row[0] is not None]
         return rows[0][0], {breaker.dependency: breaker for breaker in breakers}
 
@@ -84,8 +83,7 @@ class PostgresBreakers:
         return int(row[0]) if row else 0
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        with self._database.connection() as connection:
-            rows = connection.execute(_SQL["transitions"], {"dependency": dependency, "limit": limit}).fetchall()
+        rows = self._database.rows(_SQL["transitions"], {"dependency": dependency, "limit": limit})
         return [
             Transition(
                 dependency=name, at=at, before=State(before), after=State(after), why=reason, who=actor, process=process

@@ -14,6 +14,7 @@ from typing import Any
 import psycopg
 import structlog
 from psycopg import errors as pg
+from psycopg.abc import Params
 from psycopg.conninfo import conninfo_to_dict
 from psycopg_pool import ConnectionPool, PoolTimeout
 
@@ -211,6 +212,16 @@ class Database:
             with _close_if_read_only(connection):
                 yield connection
             connection.__dict__["used_at"] = time.monotonic()
+
+    def rows(self, statement: bytes | str, arguments: Params | None = None, **options: bool) -> list[tuple[Any, ...]]:
+        """Run one query on a borrowed connection. `options` are psycopg's `prepare` and `binary`."""
+        with self.connection() as connection:
+            return connection.execute(statement, arguments, **options).fetchall()
+
+    def execute(self, statement: bytes | str, arguments: Params | None = None, **options: bool) -> int:
+        """Like `rows`, but return the number of affected rows."""
+        with self.connection() as connection:
+            return connection.execute(statement, arguments, **options).rowcount
 
     def close(self) -> None:
         """Close all connections."""

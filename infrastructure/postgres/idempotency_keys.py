@@ -23,9 +23,7 @@ class PostgresIdempotencyKeys:
         return stored, result
 
     def complete(self, key: bytes, fingerprint: bytes, result: bytes) -> None:
-        with self._database.connection() as connection:
-            connection.execute(_SQL["complete"], {"key": key, "fingerprint": fingerprint, "result": result})
+        self._database.execute(_SQL["complete"], {"key": key, "fingerprint": fingerprint, "result": result})
 
     def release(self, key: bytes) -> None:
-        with self._database.connection() as connection:
-            connection.execute(_SQL["release"], {"key": key})
+        self._database.execute(_SQL["release"], {"key": key})

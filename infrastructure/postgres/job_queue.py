@@ -57,14 +57,12 @@ class PostgresJobQueue:
         return bool(waiting)
 
     def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["restore_attempts"], {**filter_arguments(steps), "since": since}).rowcount
+        return self._database.execute(_SQL["restore_attempts"], {**filter_arguments(steps), "since": since})
 
     def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        with self._database.connection() as connection:
-            return connection.execute(
-                _SQL["exclude_outage_time"], {**filter_arguments(steps), "began": began, "ended": ended}
-            ).rowcount
+        return self._database.execute(
+            _SQL["exclude_outage_time"], {**filter_arguments(steps), "began": began, "ended": ended}
+        )
 
     def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, partition_set: PartitionSet | None = None
@@ -92,8 +90,7 @@ class PostgresJobQueue:
 
     def set_partitions(self, role: str, partitions: int) -> None:
         """Set the number of partitions for a type of process, such as the relay."""
-        with self._database.connection() as connection:
-            connection.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
+        self._database.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
 
     def requeue_orphans(self, *, thorough: bool = False) -> int:
         return self._requeue_jobs_of("dead_owners") + (self._requeue_jobs_of("unregistered_owners") if thorough else 0)
@@ -111,8 +108,7 @@ class PostgresJobQueue:
     def save_saturation(self, holder: LeaseOwner, services: Sequence[SaturatedService]) -> None:
         """Replace this worker's report of the services that are at their concurrency limit."""
         document = Jsonb([service._asdict() for service in services])
-        with self._database.connection() as connection:
-            connection.execute(_SQL["save_saturation"], {"holder": holder.id, "services": document})
+        self._database.execute(_SQL["save_saturation"], {"holder": holder.id, "services": document})
 
     def release(self, holder: LeaseOwner) -> int:
         with self._database.connection() as connection, transaction(connection):
@@ -133,8 +129,7 @@ class PostgresJobQueue:
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
         names = ("orders", "steps", "parts", "ordinals", "epochs")
         arguments: dict[str, Any] = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["release_untracked"], {**arguments, "holder": holder}).rowcount
+        return self._database.execute(_SQL["release_untracked"], {**arguments, "holder": holder})
 
     def abandon(self, holder: LeaseOwner) -> None:
         """Close the liveness lock of a lost lease without changing any rows."""
@@ -149,8 +144,7 @@ class PostgresJobQueue:
 
     def delete_expired_owners(self) -> int:
         """Delete long-expired lease owners that hold nothing."""
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["delete_expired_owners"]).rowcount
+        return self._database.execute(_SQL["delete_expired_owners"])
 
     def runs(self, order_id: str | None = None) -> list[JobRow]:
         """Return the jobs of one order, or of all orders."""
@@ -171,15 +165,13 @@ class PostgresJobQueue:
         rows = [(*job.key, job.due, job.dependency) for job in desired]
         names = ("orders", "steps", "parts", "ordinals", "dues", "dependencies")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["insert_missing"], arguments).rowcount
+        return self._database.execute(_SQL["insert_missing"], arguments)
 
     def _requeue_jobs_of(self, owners_query: str) -> int:
         dead_owners = [holder for (holder,) in self._rows(owners_query, {})]
         if not dead_owners:
             return 0
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["requeue_orphans"], {"holders": dead_owners}).rowcount
+        return self._database.execute(_SQL["requeue_orphans"], {"holders": dead_owners})
 
     def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Job]:
         arguments = {"limit": limit, **filter_arguments(steps), "holder": holder.id, "ahead": ahead}
@@ -192,8 +184,7 @@ class PostgresJobQueue:
         return [Job(_key(row[:4]), *row[4:9]) for row in rows]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
-        with self._database.connection() as connection:
-            return connection.execute(_SQL[name], arguments).fetchall()
+        return self._database.rows(_SQL[name], arguments)
 
 
 def filter_arguments(steps: Sequence[Step]) -> dict[str, Any]:

@@ -17,17 +17,14 @@ class PostgresPaymentBindings:
         self._database = database
 
     def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
-        with self._database.connection() as connection:
-            # A plan cached while the table was small would scan all of it.
-            return dict(connection.execute(_ORDERS_OF, [list(payments)], prepare=False).fetchall())
+        # A plan cached while the table was small would scan all of it.
+        return dict(self._database.rows(_ORDERS_OF, [list(payments)], prepare=False))
 
     def bind(self, payment: str, order_id: str) -> str:
         while (owner := self.orders_of([payment]).get(payment)) is None:
-            with self._database.connection() as connection:
-                connection.execute(_BIND, [payment, order_id])
+            self._database.execute(_BIND, [payment, order_id])
         return owner
 
     def installation(self) -> InstallationRecord:
-        with self._database.connection() as connection:
-            [(installation_id, legacy_keys, shared_payments)] = connection.execute(_INSTALLATION)
+        [(installation_id, legacy_keys, shared_payments)] = self._database.rows(_INSTALLATION)
         return InstallationRecord(id=installation_id, legacy_keys=legacy_keys, shared_payments=shared_payments)

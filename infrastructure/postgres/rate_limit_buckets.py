@@ -28,5 +28,4 @@ class PostgresCallRates:
         return int(row[0]) if row else 0
 
     def return_unused(self, dependency: str, count: int, rate: float) -> None:
-        with self._database.connection() as connection:
-            connection.execute(_SQL["return_unused"], {"dependency": dependency, "seconds": count / rate})
+        self._database.execute(_SQL["return_unused"], {"dependency": dependency, "seconds": count / rate})

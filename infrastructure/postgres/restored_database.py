@@ -31,13 +31,11 @@ def advance_counters(database: Database) -> None:
 
     Safe to repeat, also while other processes run. Needs the writer role. Raises `StoreUnavailable`.
     """
-    with database.connection() as connection:
-        connection.execute("SELECT advance_counters()")
+    database.execute("SELECT advance_counters()")
 
 
 def list_credentials(database: Database) -> Credentials:
     """Return the dashboard users, the active API tokens and the webhook endpoints. Raises `StoreUnavailable`."""
-    with database.connection() as connection:
-        endpoints = [WebhookCredential(*row) for row in connection.execute(load("outgoing_webhooks")["credentials"])]
+    endpoints = [WebhookCredential(*row) for row in database.rows(load("outgoing_webhooks")["credentials"])]
     tokens = [token for token in ApiTokens(database).all() if token.revoked_at is None]
     return Credentials(WebUsers(database).all(), tokens, endpoints)

@@ -81,13 +81,11 @@ class PostgresRestores:
 
     def erasures_to_repeat(self) -> tuple[datetime, datetime] | None:
         """Return the period in which an erasure may have been lost and not repeated, if any."""
-        with self._database.connection() as connection:
-            [(since, at)] = connection.execute(_SQL["erasures_to_repeat"], prepare=False)
+        [(since, at)] = self._database.rows(_SQL["erasures_to_repeat"], prepare=False)
         return (since, at) if at else None
 
     def mark_erasures_repeated(self, at: datetime) -> None:
-        with self._database.connection() as connection:
-            connection.execute(_SQL["mark_erasures_repeated"], {"at": at}, prepare=False)
+        self._database.execute(_SQL["mark_erasures_repeated"], {"at": at}, prepare=False)
 
 
 def _unchecked_calls(connection: Connection) -> dict[str, tuple[ListedCall, ...]]:

@@ -27,8 +27,7 @@ class PostgresLabelFiles:
         self._retention_days = retention_days
 
     def add(self, key: str, label: EncryptedLabel) -> None:
-        with self._database.connection() as connection:
-            connection.execute(_ADD_FILE, {"key": key, "days": self._retention_days, **label._asdict()}, prepare=False)
+        self._database.execute(_ADD_FILE, {"key": key, "days": self._retention_days, **label._asdict()}, prepare=False)
 
     def get(self, key: str) -> EncryptedLabel | None:
         with self._database.connection() as connection:

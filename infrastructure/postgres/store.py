@@ -116,8 +116,7 @@ class PostgresStore(PostgresJobQueue):
 
     def order_versions(self, order_ids: Sequence[str]) -> dict[str, str]:
         """Return a value for each order that changes whenever the projector applies one of its events."""
-        with self._database.connection() as connection:
-            return dict(connection.execute(_ORDER_VERSIONS, {"orders": list(order_ids)}, prepare=False).fetchall())
+        return dict(self._database.rows(_ORDER_VERSIONS, {"orders": list(order_ids)}, prepare=False))
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
@@ -137,8 +136,7 @@ class PostgresStore(PostgresJobQueue):
         found: list[int] = []
         while True:
             arguments = {"since": since, "until": until, "limit": PERIOD_CHUNK}
-            with self._database.connection() as connection:
-                [(first, last, latest, count)] = connection.execute(_SQL["period_chunk"], arguments, prepare=False)
+            [(first, last, latest, count)] = self._database.rows(_SQL["period_chunk"], arguments, prepare=False)
             found += [first, last] if count else []
             if count < PERIOD_CHUNK:
                 return range(min(found), max(found) + 1) if found else range(0)

@@ -81,8 +81,7 @@ class WebUsers:
 
     def delete_all_sessions(self) -> int:
         """Sign everyone out. Return the number of sessions, which can include expired ones."""
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["delete_all_sessions"]).rowcount
+        return self._database.execute(_SQL["delete_all_sessions"])
 
     def session(self, token: bytes, *, record_activity: bool = True) -> WebUser | None:
         """Return the user of a valid session. By default, also record activity, at most once a minute."""
@@ -117,9 +116,7 @@ class WebUsers:
         return [DataAccessRecord(*row) for row in self._rows("data_access_log", limit=limit)]
 
     def _execute(self, statement: str, /, **arguments: Any) -> bool:  # noqa: ANN401 - columns
-        with self._database.connection() as connection:
-            return connection.execute(_SQL[statement], arguments).rowcount > 0
+        return self._database.execute(_SQL[statement], arguments) > 0
 
     def _rows(self, statement: str, /, **arguments: Any) -> list[tuple[Any, ...]]:  # noqa: ANN401 - columns
-        with self._database.connection() as connection:
-            return connection.execute(_SQL[statement], arguments).fetchall()
+        return self._database.rows(_SQL[statement], arguments)
