@@ -2,8 +2,7 @@
 
 from orderwright.application.submission.card_detection import contains_card_data, contains_card_number, mask_digits
 from orderwright.application.submission.json_schema import export_order_schema, order_schema
-from orderwright.application.submission.operator_note_validation import parse_note
-from orderwright.application.submission.order_update_validation import parse_ship_to, parse_token
+from orderwright.application.submission.order_update_validation import parse_note, parse_ship_to, parse_token
 from orderwright.application.submission.parse import MAX_BYTES, NOT_UTF8, encode_order, parse_order
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.application.submission.to_event import content_hash, customer_identity, to_placed

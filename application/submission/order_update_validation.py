@@ -1,17 +1,18 @@
-"""Validate changes to an existing order (address, payment token, texts) by the same rules as new orders."""
+"""Validate changes to an existing order (address, payment token, texts, notes) by the same rules as new orders."""
 
 import orjson
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.application.submission.card_detection import contains_card_data
-from orderwright.application.submission.normalization import as_utf8, normalize_order
-from orderwright.application.submission.schema import Label, Part, Payment, ShipTo, Text
+from orderwright.application.submission.normalization import as_utf8, normalize_order, one_line
+from orderwright.application.submission.schema import Label, Note, Part, Payment, ShipTo, Text
 from orderwright.application.submission.to_event import to_address
 from orderwright.application.submission.validation_errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.domain.values import Address
 
 _TEXT: TypeAdapter[str] = TypeAdapter(Text)
 _LABEL: TypeAdapter[str] = TypeAdapter(Label)
+_NOTE = TypeAdapter(Note)
 
 
 class _Change(Part):
@@ -41,6 +42,22 @@ def parse_token(text: str) -> str:
     if payment is None or contains_card_data(payment.token):
         raise Refusal([FieldError(field="payment.token", reason=CARD_DATA)])
     return payment.token
+
+
+def parse_note(text: str, field: str = "note") -> str:
+    """Return an operator's note, which may be empty, as one line. Raise `Refusal` for `field` if it is invalid.
+
+    The note is stored with the order, so like the order's own note it must not contain a payment card number.
+    """
+    if not text:
+        return text
+    try:
+        note = _NOTE.validate_python(one_line(text))
+    except ValidationError as invalid:
+        raise Refusal([FieldError(field=field, reason=error.reason) for error in refusal_of(invalid).errors]) from None
+    if contains_card_data(note):
+        raise Refusal([FieldError(field=field, reason=CARD_DATA)])
+    return note
 
 
 def parse_text(text: str, field: str) -> str:

@@ -4,43 +4,13 @@ import re
 from collections.abc import Mapping
 
 from orderwright.application.projections.query_interface import Problem
-from orderwright.application.queries.display_formatting import (
-    SERVICES,
-    STEPS,
-    describe_service,
-    describe_step,
-    format_duration,
-    spaced,
-)
+from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, spaced
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.job_descriptions import describe_job
 
-__all__ = [
-    "ADDRESS",
-    "BREAKERS",
-    "EDIT_TONES",
-    "NAVIGATION",
-    "RETURN_TONES",
-    "SERVICES",
-    "STAGES",
-    "STEPS",
-    "STEP_ACTIONS",
-    "STEP_POINTS",
-    "STEP_TONES",
-    "TONES",
-    "decode_id",
-    "describe_job",
-    "describe_service",
-    "email_description",
-    "format_duration",
-    "kind_label",
-    "problem_tag",
-    "sentence",
-    "spaced",
-    "status",
-]
+__all__ = ["STEPS", "decode_id", "describe_job", "describe_service", "spaced"]  # templates use these imported names
 
 SHOP_PAGES: Mapping[str, str] = {
     "attention": "Home",

@@ -16,7 +16,7 @@ from jinja2 import Environment
 from markupsafe import Markup
 
 from orderwright.application.files.html_templates import html_environment
-from orderwright.application.queries.display_formatting import format_money
+from orderwright.application.queries.display_formatting import format_duration, format_money
 from orderwright.entrypoints.web.dashboard import display_text
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 
@@ -55,7 +55,7 @@ def environment(zone: tzinfo) -> Environment:
     env = html_environment(__package__)
     env.filters |= {
         "timestamp": partial(time_element, zone),
-        "duration": display_text.format_duration,
+        "duration": format_duration,
         "as_json": as_json,
         "money": format_money,
     }

@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
+from orderwright.application.queries.display_formatting import format_duration
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain.event_summary_formatting import format_time
@@ -16,7 +17,7 @@ from orderwright.domain.process.core.events import StepEvent, StepFailed, StepSu
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.returns.label import ReturnLabelCallNotDone, ReturnLabelCallStarted
-from orderwright.entrypoints.web.dashboard.display_text import email_description, format_duration, sentence, status
+from orderwright.entrypoints.web.dashboard.display_text import email_description, sentence, status
 
 _CALL_EVENTS = (
     *(payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted),

@@ -8,6 +8,7 @@ import pytest
 
 from orderwright.application.breakers.model import State
 from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.queries.display_formatting import SERVICES, format_duration
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import BUILT_IN_DEPENDENCIES
@@ -112,7 +113,7 @@ def test_settings_page_lists_settings_and_read_models(admin: Browser) -> None:
 def test_every_stage_step_and_service_has_a_label() -> None:
     assert tuple(display_text.STAGES) == STAGES
     assert set(display_text.STEPS) == set(Step)
-    assert set(display_text.SERVICES) == set(BUILT_IN_DEPENDENCIES)
+    assert set(SERVICES) == set(BUILT_IN_DEPENDENCIES)
     assert all(display_text.spaced(reason) for reason in HoldReason)
 
 
@@ -120,4 +121,4 @@ def test_every_stage_step_and_service_has_a_label() -> None:
     ("seconds", "expected"), [(None, "0 s"), (59.9, "59 s"), (61, "1 min 1 s"), (3601, "1 h"), (90_061, "1 d 1 h")]
 )
 def test_duration_shows_at_most_two_adjacent_units(seconds: float | None, expected: str) -> None:
-    assert display_text.format_duration(seconds) == expected
+    assert format_duration(seconds) == expected
