@@ -36,7 +36,7 @@ class SyncResult(NamedTuple):
 
     `uncounted` holds, by SKU, the units that the shop's order has and Orderwright's has not. `is_other_order` means
     that the shop's ID now names another order, and `is_restored` that the cancelled order needs a successor.
-    `is_left_open` means that nothing has shipped, will ship or is owed, but the shop's order is still open.
+    `is_left_open` means that nothing is left to ship or to repay, but only staff can end the shop's order.
     """
 
     view: OrderView
@@ -138,9 +138,7 @@ class SyncShopOrder(OrderCommand):
 
         missing = _missing_units(draft, order)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
-        is_settled = (
-            refunds.unsettled_debt(draft.view) <= 0
-        )  # otherwise that item asks staff to change the shop's order
+        is_settled = refunds.unsettled_debt(draft.view) <= 0  # settling the debt in the shop may remove the units
         if is_done_here and missing and is_settled:
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
             draft.conflict(
@@ -148,13 +146,15 @@ class SyncShopOrder(OrderCommand):
                 once=True,
             )
         complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
+        is_emptied = is_done_here and not missing and not has_shipped_all
+        is_blocked = order.needs_attention and not has_work  # for example, by a full refund that names no units
         return SyncResult(
             draft.view,
             draft.changes,
             report,
             complete,
             uncounted=missing & Counter(order.reserved),
-            is_left_open=is_done_here and is_settled and not missing and not has_shipped_all,
+            is_left_open=is_settled and (is_emptied or is_blocked),
         )
 
     def _confirm_write(self, draft: Draft) -> None:
@@ -191,7 +191,7 @@ class SyncShopOrder(OrderCommand):
             refunds.record_refunds(draft, order)
         elif order.refunded > draft.view.process.shop.refunded:  # a new reason renews a hold that was released
             reason += f", and {format_money(Money(amount=order.refunded, currency=order.currency))} is refunded"
-        if not reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft.view, order):
+        if not reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft):
             reason = "being refunded in the shop"
         _follow_status(draft, reason)
         draft.update_read(status=order.status, reason=reason)

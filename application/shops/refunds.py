@@ -4,6 +4,7 @@ from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import ACTIVE, unreported_units
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, ShopRefundRecorded
@@ -47,17 +48,19 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
     """Record the state of the payment, and hold the goods once for each of the shop's warnings."""
     awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
     is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
+    overpaid = max(0, draft.new_read.surplus - order.refunded)  # before the import, so its refund pays no debt
     draft.update_read(
         is_unpaid=not order.collected or order.received == 0,
         uncaptured=order.uncaptured if is_capture_due else 0,
-        pending_refunds=order.pending_refunds,
+        pending_refunds=max(0, order.pending_refunds - overpaid),
     )
     for warning in order.payment_warnings if can_still_ship(draft.view) else ():
         draft.conflict(warning, once=True, is_payment_in_doubt=True)
 
 
-def has_unexplained_pending_refund(view: OrderView, order: OrderSnapshot) -> bool:
-    return order.pending_refunds > 0 and order.pending_refunds > unsettled_debt(view) + _rounding(view)
+def has_unexplained_pending_refund(draft: Draft) -> bool:
+    pending = draft.new_read.pending_refunds
+    return pending > 0 and pending > unsettled_debt(draft.view) + _rounding(draft.view)
 
 
 def unsettled_debt(view: OrderView) -> int:
@@ -87,8 +90,7 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     """Record the debt that the shop has paid or will never collect as settled.
 
     A refund pays the open debt, and then confirms what an operator has already recorded as settled. It pays a later
-    debt only if the whole order is cancelled, or units of the same value. Otherwise only an operator knows what it was
-    for.
+    debt only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
     """
     view = draft.view
     debt = _debt(view)
@@ -96,10 +98,10 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     refunded = max(0, view.process.shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
     explained_before = draft.new_read.explained
     new_refund = min(new_refund, refunded)
-    unexplained = refunded - explained_before
-    is_for_cancelled_units = unpaid > 0 and not non_gateway_refunds.refunded(view)
-    if is_for_cancelled_units and abs(unpaid - unexplained) <= _rounding(view):
-        new_refund = max(new_refund, unexplained)
+    for_unknown_goods = min(refunded - explained_before, view.process.shop.refunded - view.process.shop.itemized)
+    has_same_value = unpaid > 0 and abs(unpaid - for_unknown_goods) <= _rounding(view)
+    if has_same_value and _was_cancelled_while_in_doubt(draft):
+        new_refund = max(new_refund, for_unknown_goods)
 
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
@@ -118,9 +120,26 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     if paid and abs(unpaid - paid) <= _rounding(view):
         paid = unpaid
     settle_debt(draft, paid)
+    if order.received:  # the shop cannot owe more than it has kept
+        settle_debt(draft, unsettled_debt(draft.view) - max(0, order.received - order.refunded))
     draft.update_read(explained=explained)
     if order.received is None:  # such a shop refunds only up to its current total
         draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + lowered))
+
+
+def _was_cancelled_while_in_doubt(draft: Draft) -> bool:
+    """Return whether the last cancellation was requested while a doubt about the payment held the order."""
+    names = {conflict.hold for conflict in draft.view.process.shop.conflicts if conflict.is_payment_in_doubt}
+    holds = set[str]()
+    was_held = False
+    for row in draft.context.history:
+        if isinstance(row.event, HoldPlaced):
+            holds.add(row.event.name)
+        elif isinstance(row.event, HoldReleased):
+            holds.discard(row.event.name)
+        elif isinstance(row.event, CancellationRequested):
+            was_held = bool(holds & names)
+    return was_held
 
 
 def _rounding(view: OrderView) -> int:

@@ -234,7 +234,9 @@ def _itemized(refund: JsonObject, order: JsonObject, kinds: Mapping[ProductKey, 
     total = sum(gross(line) for line in refund.children("shipping_lines"))
     for item in refund.children("line_items"):
         line = ordered.get(meta_data(item).text("_refunded_item_id"))
-        if line is None or kinds.get(product_key(line)) == "virtual":
+        if line is None:  # staff have removed it since, perhaps for other goods
+            continue
+        if kinds.get(product_key(line)) == "virtual":
             total += gross(item)
         elif units := _refunded_units(item):
             price = gross(line) * units // max(1, line.quantity("quantity"))

@@ -100,7 +100,7 @@ def test_a_return_is_owed_until_the_shop_refunds_it_and_an_earlier_refund_is_not
     shop.settle()
     assert shop.problems() == []
 
-    shop.fake.refund(order, {"CUP": 1})
+    shop.fake.refund(order, {"CUP": 1}, restock=False)
     shop.settle()
     receive_return(2)
     with pytest.raises(CommandRefused, match=r"already got money back \(EUR 9.95\)"):
