@@ -31,8 +31,8 @@ def shows(shop, monkeypatch, **fields):
 
 
 @only_woocommerce
-def test_a_refund_without_a_quantity_holds_the_order_and_is_not_owed_again(connect):
-    shop = connect(settings=STAFF)
+def test_a_refund_without_a_quantity_holds_the_order_and_is_not_owed_again(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     reduced, cancelled = shop.order({"CUP": 1, "TEA": 1}), shop.order({"CUP": 1, "TEA": 1})
     for order in (reduced, cancelled):
         shop.fake.refund(order, {"CUP": 1}, with_quantities=False)
@@ -49,8 +49,8 @@ def test_a_refund_without_a_quantity_holds_the_order_and_is_not_owed_again(conne
 
 
 @only_woocommerce
-def test_a_refund_of_more_than_its_units_cost_holds_the_other_units(connect):
-    shop = connect(settings=STAFF)
+def test_a_refund_of_more_than_its_units_cost_holds_the_other_units(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     order = shop.order({"CUP": 3})
     shop.fake.refund(order, {"CUP": 3})
     shop.fake.refunds[int(order)][0]["line_items"][0]["quantity"] = -1
@@ -59,8 +59,8 @@ def test_a_refund_of_more_than_its_units_cost_holds_the_other_units(connect):
 
 
 @only_woocommerce
-def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connect):
-    shop = connect(settings=STAFF)
+def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     order = shop.order()
     shop.fake.hold(order)
     shop.settle()
@@ -71,8 +71,8 @@ def test_a_refund_renews_a_hold_of_the_shop_that_an_operator_has_released(connec
 
 
 @only_woocommerce
-def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(connect):
-    shop = connect(settings=STAFF, poll_s=1)
+def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, poll_s=1)
     order = shop.order()
     shop.fake.refund(order, amount=150)
     shop.advance(600)
@@ -89,8 +89,8 @@ def test_a_deleted_refund_and_one_that_replaces_it_are_noticed_before_shipping(c
     assert shop.problems(order) == ["The shop has refunded EUR 1.50 in total, after a refund was deleted"]
 
 
-def test_nothing_is_owed_for_an_unpaid_order_until_the_customer_pays_too_much(connect, platform):
-    shop = connect(settings=STAFF, include_unpaid=True)
+def test_nothing_is_owed_for_an_unpaid_order_until_the_customer_pays_too_much(connect_in_memory, platform):
+    shop = connect_in_memory(settings=STAFF, include_unpaid=True)
     unpaid = {"method": "cod"} if platform == "woocommerce" else {"paid": False}
     cancelled, edited, overpaid = (shop.order({"CUP": 2}, **unpaid) for _ in range(3))
     results = [shop.execute(c.CancelOrder, cancelled)]
@@ -119,8 +119,8 @@ def test_nothing_is_owed_for_an_unpaid_order_until_the_customer_pays_too_much(co
 
 
 @only_woocommerce
-def test_a_return_of_cash_on_delivery_is_owed_only_if_the_customer_has_paid(connect):
-    shop = connect(settings=STAFF, include_unpaid=True)
+def test_a_return_of_cash_on_delivery_is_owed_only_if_the_customer_has_paid(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, include_unpaid=True)
     order = delivered(shop, {"CUP": 1}, method="cod")
     shop.execute(c.CreateReturn, order)
     shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="refund")
@@ -148,8 +148,8 @@ def test_a_payment_warning_holds_the_order_once_and_a_missing_capture_is_listed(
 
 
 @only_woocommerce
-def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect, monkeypatch):
-    shop = connect(settings=STAFF)
+def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect_in_memory, monkeypatch):
+    shop = connect_in_memory(settings=STAFF)
     explained, unexplained = shop.order(), shop.order()
     shop.execute(c.CancelOrder, explained, lines={1: 1})
     shows(shop, monkeypatch, pending_refunds=995)
@@ -162,8 +162,8 @@ def test_a_pending_refund_is_not_owed_and_holds_goods_that_it_may_be_for(connect
 
 
 @only_woocommerce
-def test_a_restock_of_shipped_units_asks_staff_to_receive_a_return(connect):
-    shop = connect(settings=STAFF, publish_stock=True)
+def test_a_restock_of_shipped_units_asks_staff_to_receive_a_return(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, publish_stock=True)
     order = shop.order({"CUP": 4, "TEA": 2})
     shop.fake.refund(order, {"CUP": 1})  # before shipping
     shop.settle()
@@ -189,7 +189,7 @@ def test_a_restock_of_shipped_units_asks_staff_to_receive_a_return(connect):
 
 
 @only_woocommerce
-@pytest.mark.parametrize("mistake", ["delete", "cancel"])
+@pytest.mark.parametrize("mistake", ["delete", pytest.param("cancel", marks=pytest.mark.night)])
 def test_a_restored_order_ships_once_after_a_release_and_nothing_is_owed(connect, mistake):
     shop = connect(settings=STAFF, publish_stock=True)
     order = shop.order({"CUP": 2})
@@ -232,8 +232,8 @@ def test_an_interrupted_import_of_a_restored_order_is_finished_although_it_is_tr
 
 
 @only_woocommerce
-def test_a_restored_order_stays_cancelled_if_an_operator_has_repaid_it(connect):
-    shop = connect(settings=STAFF)
+def test_a_restored_order_stays_cancelled_if_an_operator_has_repaid_it(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     order = shop.order()
     shop.fake.cancel(order)
     shop.settle()
@@ -245,8 +245,8 @@ def test_a_restored_order_stays_cancelled_if_an_operator_has_repaid_it(connect):
 
 
 @only_woocommerce
-def test_a_partly_shipped_order_waits_in_the_trash_and_ships_its_rest_when_restored(connect):
-    shop = connect(settings=STAFF)
+def test_a_partly_shipped_order_waits_in_the_trash_and_ships_its_rest_when_restored(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     restored, ended = shop.order({"CUP": 2}), shop.order({"CUP": 2})
     for order in (restored, ended):
         shop.ship(order, lines={1: 1})
@@ -262,8 +262,8 @@ def test_a_partly_shipped_order_waits_in_the_trash_and_ships_its_rest_when_resto
 
 
 @only_woocommerce
-def test_a_failed_payment_and_an_order_without_goods_are_listed_until_they_end_in_the_shop(connect):
-    shop = connect(settings=STAFF)
+def test_a_failed_payment_and_an_order_without_goods_are_listed_until_they_end_in_the_shop(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
     failed, imported = shop.order(paid=False), shop.order({"CUP": 1})
     unread = shop.fake.checkout({"CUP": 1})
     shop.fake.fail_payment(failed)
@@ -278,3 +278,26 @@ def test_a_failed_payment_and_an_order_without_goods_are_listed_until_they_end_i
         shop.fake.cancel(order)
     shop.settle()
     assert shop.problems() == []
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_cancelled_order_that_is_refunded_by_amount_is_listed_while_the_shop_reserves_its_units(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 1})
+    shop.execute(c.CancelOrder, order)
+    shop.fake.refund(order, amount=1485)
+    shop.settle()
+    assert "has no goods left to ship, but is still open" in shop.problems(order)[-1]
+    shop.fake.cancel(order)
+    shop.settle()
+    assert shop.problems() == []
+
+
+@only_woocommerce
+def test_a_refund_of_a_line_that_was_replaced_since_holds_the_order(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.fake.checkout({"CUP": 1})
+    shop.fake.refund(order, {"CUP": 1}, with_quantities=False)
+    shop.fake.change_variant(order, "CUP", "TEA")
+    shop.settle()
+    assert shop.problems(order) == ["EUR 9.95 was refunded in the shop, but the refund does not say for which goods"]

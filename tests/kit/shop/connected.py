@@ -103,6 +103,15 @@ class ConnectedShop:
     def view(self, order):
         return self.runtime.handler().load_order(encode_id(self.id(order))).view
 
+    def views(self, order):
+        """Return the order, if it was imported, and the cancelled orders that it continues."""
+        order_id = self.id(order)
+        ids = [order_id] if order_id else []
+        while order_id.endswith("-2"):
+            order_id = order_id.removesuffix("-2")
+            ids.append(order_id)
+        return [self.runtime.handler().load_order(encode_id(order_id)).view for order_id in ids]
+
     def execute(self, kind, order, **arguments):
         return self.pipeline.client.execute(kind(self.id(order), **arguments))
 

@@ -1,0 +1,102 @@
+"""A `ConnectedShop` without PostgreSQL. The real connector and adapter work on the in-memory `Shop`."""
+
+from contextlib import closing
+from datetime import timedelta
+from types import SimpleNamespace
+from unittest.mock import patch
+
+from orderwright.application.intake.accept import Intake
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.domain.process import Policy
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.core.attention_item import Kind
+from orderwright.entrypoints.bootstrap import processes, shops
+from tests.kit.memory.event_feed import MemoryFeed
+from tests.kit.memory.shops import MemoryShops
+from tests.kit.shop.connected import STAFF, ConnectedShop
+from tests.kit.shop.shop import STAFF_SHIP, Shop
+
+
+def _nothing(*_arguments):
+    return ()
+
+
+_LEASE = SimpleNamespace(check=_nothing, guard=_nothing)
+_BREAKERS = SimpleNamespace(**dict.fromkeys(["set_limits", "refresh", "limited", "admit", "report"], _nothing))
+
+
+class ConnectedMemoryShop(ConnectedShop):
+    """Of the settings, only `STAFF` has an effect. It has no backups, SQL, leases or circuit breakers."""
+
+    def __init__(self, fake, stack):
+        self.fake, self.start, self._stack = fake, fake.now - timedelta(minutes=1), stack
+
+    def open(self, settings, options):
+        policy = STAFF_SHIP if STAFF.items() <= settings.items() else Policy()
+        self.memory = memory = self._stack.enter_context(closing(Shop(policy, ["north"])))
+        store = memory.store
+        store.clock.now = self.fake.now
+        store.shops = MemoryShops(store)
+        feed = _Feed(store)
+        store.open_feed = lambda: feed
+        values = {"warehouses": [{"id": "north"}], "shops": {"main": self.fake.settings() | options}}
+        self.runtime = SimpleNamespace(
+            settings=Settings.model_validate(values),
+            gateway=SimpleNamespace(refuse_harmful_simulation=_nothing),
+            storage=SimpleNamespace(store=lambda: store, key_store=lambda: memory.world.key_store),
+            breakers=SimpleNamespace(breakers=lambda _name: _BREAKERS),
+            queries=SimpleNamespace(tracking_url=lambda: lambda _carrier, _tracking: ""),
+            handler=lambda **_options: memory.handler,
+            on_close=self._stack.callback,
+        )
+        client = SimpleNamespace(execute=lambda command: memory.handler.execute(command, actor="staff"))
+        self.pipeline = SimpleNamespace(client=client, receive_stock=memory.receive)
+        with patch.object(processes, "intake", self._intake):
+            self.connector = shops.connector(self.runtime, "main", sleep=self.advance)
+
+    def advance(self, seconds):
+        self.memory.clock.advance(timedelta(seconds=seconds))
+        self.fake.advance(seconds)
+
+    def passing(self, **options):
+        return self.connector.sync(_LEASE, **options)
+
+    def work(self):
+        self.memory.work()
+        self.fake.advance((self.memory.clock.now - self.fake.now).total_seconds())
+
+    def items(self, order=None):
+        self.work()
+        items = []
+        for key, row in self.memory.store.shops.all.items():
+            if order not in {None, key}:
+                continue
+            if row.problem:
+                items.append(SimpleNamespace(kind=Kind.SHOP_SYNC, key=f"shop-main-{key}", problem=row.problem))
+            for view in self.views(key):
+                items += order_items(view)
+        return items
+
+    def emails(self):
+        return [template for template, _ in self.memory.emails()]
+
+    def _intake(self, _runtime, actor, **options):
+        memory = self.memory
+        keys = memory.world.key_store
+        return Intake(memory.store, memory.send_wakeups, memory.policy, key_store=keys, actor=actor, **options)
+
+
+class _Feed(MemoryFeed):
+    """A feed with the checkpoint of one subscription."""
+
+    _position = None
+
+    def checkpoint(self, _name):
+        return self._position
+
+    def create_subscription(self, _name, position):
+        if self._position is None:
+            self._position = position
+
+    def save_checkpoint(self, _name, position, _guard):
+        self._position = position
