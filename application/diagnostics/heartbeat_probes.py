@@ -56,6 +56,24 @@ class NullHeartbeat:
         pass
 
 
+class TrackedHeartbeat:
+    """A `HeartbeatPort` decorator that keeps a role's health in memory, for /healthz and the metrics."""
+
+    def __init__(self, heartbeat: HeartbeatPort) -> None:
+        self._heartbeat = heartbeat
+        self._beat_at = time.monotonic()
+        self._reached_at = float("-inf")
+
+    def beat(self, *, reached: bool, at: float | None = None) -> None:
+        self._beat_at = time.monotonic() if at is None else at
+        if reached:
+            self._reached_at = self._beat_at
+        self._heartbeat.beat(reached=reached, at=at)
+
+    def is_ready(self) -> bool:
+        return time.monotonic() - self._reached_at <= READY_S
+
+
 class Heartbeat:
     """Heartbeat file writer. Call `beat` from the main loop; `drain` may be called from any thread."""
 

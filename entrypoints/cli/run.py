@@ -2,8 +2,8 @@
 
 import os
 from collections.abc import Collection
+from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -19,7 +19,8 @@ from orderwright.entrypoints.process_tuning import raise_open_file_limit
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.role_group import RoleGroup
+    from orderwright.entrypoints.cli.role_group import RoleGroup
+    from orderwright.entrypoints.web.server import Address
 
 DASHBOARD_PORT = 8080
 CUSTOMER_PORT = 8083
@@ -58,7 +59,7 @@ def run(  # noqa: PLR0913 - one parameter per option
     omitted = without or []
     if "web" not in omitted:
         require_web_extra()
-    from orderwright.entrypoints.role_group import RoleGroup
+    from orderwright.entrypoints.cli.role_group import RoleGroup
 
     with stopping() as stopper, cli.runtime() as runtime:
         if with_parent:
@@ -69,9 +70,10 @@ def run(  # noqa: PLR0913 - one parameter per option
         roles = RoleGroup(runtime)
         _add_background_roles(roles, runtime, omitted=omitted)
         if "web" not in omitted:
-            _add_main_server(cli, roles, runtime, host=host, port=port, port_file=port_file, in_dev=with_parent)
-            if runtime.settings.customer_url:
-                _add_customer_server(cli, roles, runtime, host=host, port=customer_port)
+            from orderwright.entrypoints.web.server import Address
+
+            address = Address(host=host, port=port, port_file=port_file)
+            _add_web_servers(cli, roles, runtime, address, customer_port=customer_port, in_dev=with_parent)
         stopper.on_stop(roles.stop)
         with exit_on_thread_error():
             finished = roles.run()
@@ -115,31 +117,25 @@ def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Co
         runtime.monitoring.export(pipeline_collector(runtime))
 
 
-def _add_main_server(  # noqa: PLR0913 - the parts of the address
-    cli: Cli, roles: "RoleGroup", runtime: "Runtime", *, host: str, port: int, port_file: Path | None, in_dev: bool
+def _add_web_servers(
+    cli: Cli, roles: "RoleGroup", runtime: "Runtime", address: "Address", *, customer_port: int, in_dev: bool
 ) -> None:
-    """Add the dashboard, the API and, if a signing secret is set, incoming webhooks. /healthz covers all roles."""
+    """Add the main server, whose /healthz covers all roles, and the customer's page if it is configured.
+
+    That page has its own pools, because anyone on the internet can send it requests.
+    """
     from orderwright.entrypoints.web.incoming_webhooks import signed_endpoints
-    from orderwright.entrypoints.web.server import Address
     from orderwright.entrypoints.web.web_process import build_web_process
 
-    names = ["dashboard", "api"]
-    if signed_endpoints(runtime):
-        names.append("webhooks")
-    address = Address(host=host, port=port, port_file=port_file)
-    build = partial(build_web_process, runtime.with_own_pools(), names, address, are_roles_ready=roles.is_ready)
-    server = roles.add("web", lambda heartbeat: build(heartbeat=heartbeat))
-    print_addresses(cli, server, names, host=host, in_dev=in_dev)
-
-
-def _add_customer_server(cli: Cli, roles: "RoleGroup", runtime: "Runtime", *, host: str, port: int) -> None:
-    """Add the customer's page. It has its own pools, because anyone on the internet can send it requests."""
-    from orderwright.entrypoints.web.server import Address
-    from orderwright.entrypoints.web.web_process import build_web_process
-
-    build = partial(build_web_process, runtime.with_own_pools(), ["customer"], Address(host=host, port=port))
-    server = roles.add("customer-page", lambda heartbeat: build(heartbeat=heartbeat))
-    print_addresses(cli, server, ["customer"], host=host, in_dev=False)
+    names = ["dashboard", "api", "webhooks"] if signed_endpoints(runtime) else ["dashboard", "api"]
+    build_main = partial(build_web_process, runtime.with_own_pools(), names, address, are_roles_ready=roles.is_ready)
+    main = roles.add("web", lambda heartbeat: build_main(heartbeat=heartbeat))
+    print_addresses(cli, main, names, host=address.host, in_dev=in_dev)
+    if runtime.settings.customer_url:
+        page_address = replace(address, port=customer_port, port_file=None)
+        build_page = partial(build_web_process, runtime.with_own_pools(), ["customer"], page_address)
+        page = roles.add("customer-page", lambda heartbeat: build_page(heartbeat=heartbeat))
+        print_addresses(cli, page, ["customer"], host=address.host, in_dev=in_dev)
 
 
 def _report_outcome(cli: Cli, roles: "RoleGroup", *, finished: bool) -> int:

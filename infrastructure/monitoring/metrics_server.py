@@ -9,7 +9,7 @@ from functools import cache
 import structlog
 from prometheus_client import CollectorRegistry, Gauge, ProcessCollector, disable_created_metrics, start_http_server
 
-from orderwright.application.diagnostics.heartbeat_probes import READY_S, HeartbeatPort
+from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, TrackedHeartbeat
 from orderwright.domain.errors import Misconfigured
 
 log = structlog.get_logger()
@@ -41,22 +41,14 @@ def metrics_server(host: str, ports: range) -> Iterator[CollectorRegistry]:
         server.server_close()
 
 
-class HeartbeatMetrics:
-    """A `HeartbeatPort` decorator that exports the liveness and readiness of a process's main loop."""
+class HeartbeatMetrics(TrackedHeartbeat):
+    """A `HeartbeatPort` decorator that exports the liveness and readiness of a role's main loop."""
 
     def __init__(self, heartbeat: HeartbeatPort, role: str, registry: CollectorRegistry) -> None:
-        self._heartbeat = heartbeat
-        self._beat_at = time.monotonic()
-        self._reached_at = float("-inf")
+        super().__init__(heartbeat)
         age, ready = _heartbeat_gauges(registry)
         age.labels(role).set_function(lambda: time.monotonic() - self._beat_at)
-        ready.labels(role).set_function(lambda: time.monotonic() - self._reached_at <= READY_S)
-
-    def beat(self, *, reached: bool, at: float | None = None) -> None:
-        self._beat_at = time.monotonic() if at is None else at
-        if reached:
-            self._reached_at = self._beat_at
-        self._heartbeat.beat(reached=reached, at=at)
+        ready.labels(role).set_function(self.is_ready)
 
 
 @cache

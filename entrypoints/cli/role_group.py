@@ -14,12 +14,18 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import structlog
 
-from orderwright.application.diagnostics.heartbeat_probes import READY_S, Heartbeat, HeartbeatPort, NullHeartbeat
+from orderwright.application.diagnostics.heartbeat_probes import (
+    Heartbeat,
+    HeartbeatPort,
+    NullHeartbeat,
+    TrackedHeartbeat,
+)
 from orderwright.domain.errors import OrderwrightError
+from orderwright.entrypoints.cli.background_processes import BackgroundProcess
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -28,40 +34,15 @@ log = structlog.get_logger()
 
 FIRST_STAGE_SHARE = 0.75  # of `grace_s`; a worker waits up to half of it for its calls
 
-
-class Stoppable(Protocol):
-    """The main loop of a role. `run` blocks until `stop` is called, and returns False if shutdown timed out."""
-
-    def run(self) -> bool | None: ...
-
-    def stop(self) -> None: ...
-
-
-Process = TypeVar("Process", bound=Stoppable)
-
-
-class _Readiness:
-    """A `HeartbeatPort` decorator that remembers when a role last reached its dependencies."""
-
-    def __init__(self, heartbeat: HeartbeatPort) -> None:
-        self._heartbeat = heartbeat
-        self._reached_at = float("-inf")
-
-    def beat(self, *, reached: bool, at: float | None = None) -> None:
-        if reached:
-            self._reached_at = time.monotonic() if at is None else at
-        self._heartbeat.beat(reached=reached, at=at)
-
-    def is_ready(self) -> bool:
-        return time.monotonic() - self._reached_at <= READY_S
+Process = TypeVar("Process", bound=BackgroundProcess)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Role:
-    process: Stoppable
+    process: BackgroundProcess
     thread: threading.Thread
     heartbeat_file: Heartbeat | NullHeartbeat
-    readiness: _Readiness
+    readiness: TrackedHeartbeat
     stops_last: bool
 
 
@@ -82,7 +63,7 @@ class RoleGroup:
         """Create a role with its own heartbeat, and return it."""
         heartbeat_file = self._runtime.heartbeat(name)
         heartbeat_file.beat(reached=False)  # or a probe would overlook a role that hangs before its first beat
-        readiness = _Readiness(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
+        readiness = TrackedHeartbeat(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
         process = create(readiness)
         self._roles[name] = _Role(
             process=process,
@@ -121,7 +102,7 @@ class RoleGroup:
         _stop_roles(roles, deadline=began_at + grace_s)
         return len(self._finished) == len(roles)
 
-    def _run_role(self, name: str, process: Stoppable) -> None:
+    def _run_role(self, name: str, process: BackgroundProcess) -> None:
         try:
             finished = process.run()
         except BaseException as error:  # noqa: BLE001 - even SystemExit must not end only this thread

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.role_group import RoleGroup
+from orderwright.entrypoints.cli.role_group import RoleGroup
 
 
 class Role:
