@@ -40,6 +40,7 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments.balance import refunds_due
 from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
+from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.payments.timing import (
     awaits_capture,
     capture_awaits_last_parcel,
@@ -60,6 +61,7 @@ from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number
 
 PENDING_REFUND_RECHECK = timedelta(hours=6)
+_DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
 
 
 def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
@@ -149,9 +151,9 @@ def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
         # The provider enforces the limits of these, so a dead-lettered sync need not let the authorization expire.
         return (Step.SYNC, 0, sync_ordinal(view)) not in failed
     if key.step is Step.ALLOCATE:
-        return not view.order.plans
+        return not view.order.plans  # the first allocation delivers the digital lines
     if key.step is Step.CANCEL:
-        return key.part == EDIT
+        return key.part == EDIT  # the money that is held decides whether an edit applies
     return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, Step.SURCHARGE, *_DISPATCH_STEPS}
 
 
@@ -210,21 +212,17 @@ def _has_money_to_return(view: OrderView) -> bool:
 
 def _next_refund(view: OrderView) -> DesiredJob | None:
     """Return the job for the next unpaid refund share, skipping dead-lettered ones."""
-    for refund in view.payment.refunds.values():
-        for parcel, share in refund.shares.items():
-            local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
-            if share.is_unsent() and local_key not in view.process.failed:
-                return _job(view, *local_key)
+    for local_key in unsent_refund_jobs(view):
+        if local_key not in view.process.failed:
+            return _job(view, *local_key)
     return None
 
 
 def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the dead-lettered refund jobs. They stay scheduled, regardless of other payments, until resolved."""
-    for refund in view.payment.refunds.values():
-        for parcel, share in refund.shares.items():
-            local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
-            if share.is_unsent() and local_key in view.process.failed:
-                yield _job(view, *local_key)
+    for local_key in unsent_refund_jobs(view):
+        if local_key in view.process.failed:
+            yield _job(view, *local_key)
 
 
 def _has_unpaid_parcel(view: OrderView) -> bool:
@@ -246,7 +244,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif owed_surplus(view):
         accepted = sum(parcel.accepted is not None for parcel in view.fulfillments.values())
         yield from _cancellation_jobs(view, SURPLUS, accepted + 1)
-    elif order.cancelling:
+    elif order.cancelling:  # each plan and each partial cancellation gives the next cancellation a new ordinal
         yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
     elif edits.payment_must_wait(view):
         yield from _jobs_before_surcharge(view, policy)
@@ -261,16 +259,17 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
 
 def _cancellation_jobs(view: OrderView, part: int, ordinal: int) -> Iterator[DesiredJob]:
-    """Yield the job once the warehouse and the carrier have said which parcels can still be changed."""
+    """Yield the `cancel` job once the warehouse and the carrier have said which parcels can still be changed."""
     if view.payment.open is None and not _awaits_parcel_call(view):
         checks = _final_label_checks(view, view.fulfillments)
         yield from checks or [_job(view, Step.CANCEL, part, ordinal)]
 
 
 def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
-    """Yield the risk check, which an ordinary hold must not delay here, and the jobs of a stopped order.
+    """Yield the jobs of an order whose edit must not be charged yet: the risk check and the jobs of its holds.
 
-    A payment that the customer made at checkout is read at once, because it may be captured already.
+    Only the hold after a restore delays this risk check. A payment that the customer made at checkout is read at once,
+    because it may be captured already.
     """
     order = view.order
     if order.editing and order.editing.token.startswith(policy.paid_before):
@@ -282,7 +281,7 @@ def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJ
 
 
 def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
-    """Yield the jobs of a cancellation, but start the edit's payment in place of the last one if it needs money."""
+    """Yield the `cancel` job that ends the edit once its parcels have stopped. If it needs money, charge it first."""
     surcharge = view.payment.surcharges.get(number)
     if surcharge and not surcharge.is_settled():
         return
@@ -297,7 +296,8 @@ def _edit_jobs(view: OrderView, number: int) -> Iterator[DesiredJob]:
 def _unsettled_surcharge_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the next call of each edit's payment. A cancellation comes first, because it decides what is due."""
     for number, surcharge in view.payment.surcharges.items():
-        must_wait = view.order.cancelling or (number == len(view.order.edits) and edits.payment_must_wait(view))
+        is_latest_edit = number == len(view.order.edits)
+        must_wait = view.order.cancelling or (is_latest_edit and edits.payment_must_wait(view))
         if not surcharge.is_settled() and (surcharge.open or not must_wait):
             ordinal = surcharge.calls if surcharge.open else surcharge.calls + 1
             yield _job(view, Step.SURCHARGE, number, ordinal)
@@ -315,7 +315,7 @@ def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    """Yield the job that is due now, once it is known whether the parcels that lost units have left."""
+    """Yield the `allocate` job, once it is known whether the parcels that lost units have left."""
     if view.order.is_incomplete() and _awaits_parcel_call(view):
         return
     checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
@@ -338,10 +338,6 @@ def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
         yield _job(view, Step.ALLOCATE, 0, view.order.plans + 1)
 
 
-def _has_unshipped_parcel(view: OrderView) -> bool:
-    return any(not parcel.handed_over and not parcel.stood_down for parcel in view.fulfillments.values())
-
-
 def _needs_reauthorization(view: OrderView) -> bool:
     """Return whether the authorization has lapsed while parcels, shipped or not, are still unpaid."""
     if view.payment.lapsed and not view.order.plans:
@@ -356,7 +352,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the next of risk assessment, authorization and allocation. Backorders are rechecked periodically."""
     order = view.order
     payment = view.payment
-    if order.risk is None and (order.to_plan() or _has_unshipped_parcel(view) or _was_never_assessed(view)):
+    if order.risk is None and (view.has_unshipped_goods() or _was_never_assessed(view)):
         yield _job(view, Step.RISK, 0, order.changes + 1)
     elif _needs_reauthorization(view) and not _step_delays_reauthorization(view):
         yield from _reauthorization_jobs(view)
@@ -387,8 +383,8 @@ def _was_never_assessed(view: OrderView) -> bool:
 def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield the next jobs for each fulfillment."""
     order = view.order
-    unknown = view.payment.open is not None and view.payment.open.unknown
-    blocked = order.risk is None or unknown or _stops_parcels(view) or _needs_reauthorization(view)
+    is_payment_unknown = view.payment.open is not None and view.payment.open.unknown
+    blocked = order.risk is None or is_payment_unknown or _stops_parcels(view) or _needs_reauthorization(view)
     for number, parcel in view.fulfillments.items():
         if parcel.voidable_labels:
             yield from (_job(view, Step.DELIVER, number, ordinal) for ordinal in poll_ordinals(view, number))
@@ -406,9 +402,6 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             waits_for_capture = job.key.step in _DISPATCH_STEPS and view.payment.one_capture and awaits_capture(view)
             if not waits_for_capture:
                 yield job
-
-
-_DISPATCH_STEPS = frozenset({Step.HAND_OVER, Step.PICK})
 
 
 def _final_label_checks(view: OrderView, parcels: Iterable[int]) -> list[DesiredJob]:
@@ -476,7 +469,7 @@ def _return_label_jobs(view: OrderView) -> Iterator[DesiredJob]:
 
 
 def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    """Yield a job for each customer email that is still to be sent."""
+    """Yield a job for each customer email that is still to be sent. `emails` holds each job's part and ordinal."""
     parcels = view.fulfillments.items()
     emails = [
         (number, Template.SHIPPED)
@@ -497,16 +490,17 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails += _return_emails(view)
     if view.order.edits:
         emails += _edit_emails(view)
-    for part, template in _not_sent_by_shop(view, emails):
-        key = (Step.NOTIFY, part, template)
+    for part, ordinal in _not_sent_by_shop(view, emails):
+        key = (Step.NOTIFY, part, ordinal)
         if key not in view.process.done and key not in view.process.failed:
-            yield _job(view, Step.NOTIFY, part, template)
+            yield _job(view, *key)
 
 
 def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
     """Return the email's ordinal. A parcel that is prepared again after an edit changed it gets a new email."""
     applied = sum(edit.status == "applied" for edit in view.order.edits)
-    return ready_email_ordinal(min(applied, max(0, parcel.times_ready - 1)))
+    times_prepared_again = max(0, parcel.times_ready - 1)
+    return ready_email_ordinal(min(applied, times_prepared_again))
 
 
 def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -569,5 +563,6 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
 
 def _has_wrong_outcome(view: OrderView) -> bool:
+    """Return whether accepted surplus or a corrected delivery gives the closed order another outcome."""
     has_changed = any(parcel.accepted or parcel.corrected for parcel in view.fulfillments.values())
     return has_changed and outcome_of(view.order, view.undelivered()) != view.order.closed

@@ -37,7 +37,7 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     if read and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:
         causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
         return f"the order is {read.reason}" if name == STATUS_HOLD and read.reason else causes.get(name, "")
-    if hold.rule_reason or name != hold.reason:
+    if hold.rule_reason or name != hold.reason:  # the causes below apply only to a hold that its reason identifies
         return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
     if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
@@ -63,10 +63,14 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
 
 
 def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, PLR0912 - one case per reason
-    """Return the next step for an active hold."""
+    """Return the next step for an active hold.
+
+    Some advice ends a hold without a release, as a new address does. That works only for a hold that its reason
+    identifies, so any other hold is treated as having no `reason`.
+    """
     holds = view.order.holds
     value = value_remaining(view).amount
-    reason = holds[name].reason if name == holds[name].reason else None  # only a release ends a hold with a name
+    reason = holds[name].reason if name == holds[name].reason else None
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
@@ -143,17 +147,17 @@ def _label_advice(view: OrderView, release: Action) -> Advice:
 
 
 def _reports_if_left(view: OrderView, parcels: Iterable[int]) -> list[Action]:
-    return [_report(view, number, when=Condition.PARCEL_LEFT) for number in parcels]
-
-
-def _report(view: OrderView, number: int, when: Condition | None = None) -> Action:
-    parcel = view.fulfillments[number]
-    lacks_label = parcel.needs_label() and not parcel.tracking
-    return Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number, needs_tracking=lacks_label, when=when)
+    report = Action(ActionName.REPORT_SHIPPED, view.order_id, when=Condition.PARCEL_LEFT)
+    reports = []
+    for number in parcels:
+        parcel = view.fulfillments[number]
+        lacks_label = parcel.needs_label() and not parcel.tracking
+        reports.append(replace(report, parcel=number, needs_tracking=lacks_label))
+    return reports
 
 
 def _lost_shipment_advice(view: OrderView, number: int, release: Action) -> Advice:
-    """Return the advice for any other hold of an order whose shipped parcel is not recorded yet."""
+    """Advise on a hold other than `RECOVERY` while parcel `number`, whose shipment a restore lost, is unreported."""
     warning = f"Parcel {number} has shipped after the backup, so cancelling the whole order would refund it."
     if release.hold == HoldReason.AWAITING_PAYMENT and view.payment.declined and not view.is_erased:
         advice = "Get a working payment method for the other goods, or cancel only those and release this hold."
@@ -231,6 +235,7 @@ def _lost_paid_edit(view: OrderView) -> int:
 
 
 def _kept_for_edit(view: OrderView, number: int) -> int:
+    """Return the minor units that were captured for the edit and not refunded."""
     surcharge = view.payment.surcharges.get(number)
     if surcharge is None or surcharge.status != "captured":
         return 0

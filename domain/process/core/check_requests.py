@@ -12,6 +12,7 @@ from orderwright.domain.values import Units, add_units, common_units, subtract_u
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
 """The checks that a report of the shipped units answers."""
 CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
+"""The checks that follow a planned change of the contents, as opposed to a write-off."""
 
 
 def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:
@@ -22,8 +23,9 @@ def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple
 def open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequested]]:
     """Yield the parcel's checks that were neither answered nor dismissed, each with its ordinal.
 
-    If a report or repacking shows that questioned units do not leave, a count may still have missed them while they
-    were packed. Added units are in question only while the parcel is recorded to contain them.
+    Packing or unpacking the parcel ends its earlier removals and additions. An addition questions only the units that
+    the parcel is still recorded to contain. Any other answered check of the contents becomes a `count` check of its
+    units that did not leave, because a stock count may have missed them while they were packed.
     """
     parcel = view.fulfillments[number]
     sent = parcel.sent

@@ -98,13 +98,14 @@ class StockBook:
         levels = {warehouse: self[stock_stream(warehouse, sku)] for warehouse in warehouses}
         if not any(stock.backordered for stock in levels.values()):
             return {warehouse: max(0, stock.unallocated()) for warehouse, stock in levels.items()}
-        return self.queue(sku, warehouses).available_to(order_id, needed, since, self._parts(sku, warehouses))
+        other_parts = self._queues_of_other_parts(sku, warehouses)
+        return self.queue(sku, warehouses).available_to(order_id, needed, since, other_parts)
 
     def orders_behind_bundle(self, order_id: str, sku: str, warehouses: Sequence[str]) -> list[str]:
         """See `BackorderQueue.orders_behind_bundle`."""
-        return self.queue(sku, warehouses).orders_behind_bundle(order_id, self._parts(sku, warehouses))
+        return self.queue(sku, warehouses).orders_behind_bundle(order_id, self._queues_of_other_parts(sku, warehouses))
 
-    def _parts(self, sku: str, warehouses: Sequence[str]) -> list[BackorderQueue]:
+    def _queues_of_other_parts(self, sku: str, warehouses: Sequence[str]) -> list[BackorderQueue]:
         return [self.queue(other, warehouses) for other in sorted(self.bundled_with(sku, warehouses))]
 
     def has_freed_units(self) -> bool:
@@ -119,7 +120,7 @@ class StockBook:
         """
         applied = self._applied[mark:]
         if all(isinstance(event, stocks.StockAllocated | stocks.StockShipped) for _, event in applied):
-            return []
+            return []  # these events free no units
         changes = defaultdict[str, Counter[str]](Counter)
         for stream, _ in applied:
             warehouse, sku = warehouse_and_sku(stream)
@@ -132,6 +133,7 @@ class StockBook:
         return list(dict.fromkeys(entry.order_id for entry in sorted(gainers, key=lambda entry: entry.since)))
 
     def _may_be_whole(self, bundle: Recipe, warehouse: str) -> bool:
+        """Return whether the warehouse may have all parts of one bundle. A part that is not loaded may be in stock."""
         parts = {stock_stream(warehouse, part.sku): part.quantity for part in bundle}
         return all(stream not in self or self[stream].unallocated() >= units for stream, units in parts.items())
 
@@ -191,8 +193,9 @@ def external_call(changes: Changes, request: outside.Request, since: datetime | 
     if changes or since is None:
         return StepResult(changes=changes, request=request, inquire=not changes)
     remaining = context.policy.may_act_for(since, context.now)
-    act = remaining > timedelta(0)
-    return StepResult(request=request, inquire=True, may_resend=act, resend_within=remaining if act else None)
+    if remaining > timedelta(0):
+        return StepResult(request=request, inquire=True, resend_within=remaining)
+    return StepResult(request=request, inquire=True, may_resend=False)
 
 
 def idempotency_key(changes: Changes, recorded: str | None) -> str:

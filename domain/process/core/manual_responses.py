@@ -9,18 +9,13 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    on_box,
-    on_fulfillment,
-    on_payment,
-)
+from orderwright.domain.process.core.context import Changes, Context, on_box, on_fulfillment, on_payment
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.values import Money
 
 MANUAL = "by hand"
+"""The stored carrier or actor of a result that an operator entered."""
 
 
 def authorized(view: OrderView, _key: JobKey, reference: str, context: Context) -> outside.Answer:
@@ -44,12 +39,12 @@ def refunded(view: OrderView, _key: JobKey, reference: str, _context: Context) -
 
 
 def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
-    cost = view.money(0)
+    cost = view.money(0)  # stands for an unknown cost
     return outside.LabelBought(tracking=reference, carrier=MANUAL, cost=cost)
 
 
 def return_label(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:
-    if purchased := view.returns.require(key.part).label.purchased:
+    if purchased := view.returns.require(key.part).label.purchased:  # then the pending call is its refund
         return outside.LabelRefunded(tracking=purchased.tracking)
     return label_bought(view, key, reference, context)
 

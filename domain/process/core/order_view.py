@@ -40,14 +40,16 @@ OrderStreamEvent = (
     | process_events.ProcessEvent
 )
 LocalJobKey = tuple[Step, int, int]
+"""A `JobKey` without the order ID: the step, the part and the ordinal."""
 
 
 class Recovery(Struct, frozen=True, kw_only=True):
     """The order's comparisons with the providers after restores and failovers.
 
-    `checks` counts them. `restored_at` and `doubts` come from the latest one. `unconfirmed` holds the jobs that an
-    operator must confirm by retrying them, with the reason, and `confirmed` those that were retried. For
-    `unrecorded` and `shipped`, see `RecoveryChecked`. `shipped` also has the time of the first check that named each.
+    `requested_at` is set while one is pending, and `checks` counts the finished ones. `restored_at` and `doubts` come
+    from the latest one. `unconfirmed` holds the jobs that an operator must confirm by retrying them, with the reason,
+    and `confirmed` those that were retried. For `unrecorded` and `shipped`, see `RecoveryChecked`. `shipped` maps each
+    parcel number to the time of the first check that named it.
     """
 
     requested_at: datetime | None = None

@@ -20,7 +20,8 @@ class Restore(Struct, frozen=True, kw_only=True):
       also follows a failover that lost nothing.
     - `listed`: the unrecorded calls that the command found in the providers' lists, by order ID.
     - `payments_listed`: the payment gateway provided such a list.
-    - `controls`: the idempotency key of the last call that each service executed before `since`, by service.
+    - `controls`: the idempotency key of the last call that each service executed before `since`, by service. A service
+      that no longer finds this key may have forgotten lost calls too.
     """
 
     at: datetime

@@ -28,7 +28,7 @@ class Task(NamedTuple):
 
     @property
     def ordinal(self) -> int:
-        """The ordinal of the current run's jobs."""
+        """The ordinal of the current run's jobs. It encodes the run's number and the step's position."""
         return self.run.number * _ORDINALS_PER_RUN + self.position
 
     @property
@@ -141,7 +141,10 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
 
 
 def unrepeatable_step(view: OrderView) -> str:
-    """Return the name of a started step that could not cover more goods, since shipped goods rule out its undo."""
+    """Return the name of a step that prevents adding goods, or an empty string.
+
+    A started step of the whole order must be undone before it runs again, and that is impossible once goods shipped.
+    """
     undoable = (task for task in tasks(view) if task.step.has_undo and not task.parcel and task.run.started)
     names = [task.step.name for task in undoable if task.run.status != "skipped"]
     return names[0] if names and _has_shipped_goods(view) else ""
@@ -152,7 +155,7 @@ def _has_left(view: OrderView, parcel: int) -> bool:
 
 
 def _is_outdated(view: OrderView, task: Task) -> bool:
-    """Return whether the step decides about another destination or other goods than it received.
+    """Return whether the destination or the goods have changed since the run started, so that it must be repeated.
 
     A step that is done or only waits stays valid if units are only removed. No step is undone for goods that have shipped.
     """

@@ -25,6 +25,7 @@ def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool
     for task in tasks(view):
         run = task.run
         cause = withdrawal_cause(view, task)
+        # Only a job that calls the shop's code (`calls`) waits for the step's circuit breaker.
         needs_result = run.calling and not cause and run.status in {"running", "timed_out"}
         if needs_result or is_calling(view, task):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)

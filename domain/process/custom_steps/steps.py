@@ -12,14 +12,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.custom_steps import events
 from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    on_order,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order, unexpected_response
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import progress
@@ -32,9 +25,9 @@ def plan(view: OrderView, steps: Sequence[PlannedStep], context: Context) -> Cha
     """Add the steps that the order does not have yet."""
     known = {step.name for step in view.process.custom_steps.planned}
     new = tuple(step for step in steps if step.name not in known)
-    return (
-        record(view, events.CustomStepsPlanned(steps=new, at=context.now)) if new and not view.order.is_ending() else ()
-    )
+    if not new or view.order.is_ending():
+        return ()
+    return record(view, events.CustomStepsPlanned(steps=new, at=context.now))
 
 
 def current_subject(view: OrderView) -> outside.StepSubject:
@@ -50,7 +43,7 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
     run = task.run
     if cause := progress.withdrawal_cause(view, task):  # an earlier attempt failed, so its outcome is unknown
         return StepResult(changes=_withdraw(view, task, cause, context))
-    if run.started and run.status not in {"running", "timed_out"}:
+    if run.started and run.status not in {"running", "timed_out"}:  # the run no longer needs the call's result
         ended = events.CustomStepReturned(name=step.name, parcel=task.parcel, outcome="unknown", at=context.now)
         return StepResult(changes=record(view, ended))
     started = run.started or events.CustomStepStarted(
@@ -105,9 +98,8 @@ def conclude_undo(view: OrderView, key: JobKey, response: outside.Answer, contex
     task = progress.task_of(view, key.part, key.ordinal)
     if task is None or task.run.status != "undoing":
         return StepResult()
-    return StepResult(
-        changes=record(view, events.CustomStepUndone(name=task.step.name, parcel=task.parcel, at=context.now))
-    )
+    undone = events.CustomStepUndone(name=task.step.name, parcel=task.parcel, at=context.now)
+    return StepResult(changes=record(view, undone))
 
 
 def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:

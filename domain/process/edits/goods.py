@@ -69,13 +69,15 @@ def stock_to_edit(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
 def preview(view: OrderView, edit: orders.EditRequested, context: Context) -> EditPlan:
     """Return the plan without the shop's warehouse rule, which only workers load."""
     policy = replace(context.policy, warehouse_rule=None)
-    return _plan(
-        view, edit, Context(now=context.now, policy=policy, warehouses=context.warehouses, stock=context.stock)
-    )
+    without_rule = Context(now=context.now, policy=policy, warehouses=context.warehouses, stock=context.stock)
+    return _plan(view, edit, without_rule)
 
 
 def parcels_to_repack(view: OrderView, edit: orders.EditRequested) -> tuple[int, ...]:
-    """Return the parcels whose contents change. That needs no stock: a bundle changes one whether it joins it or not."""
+    """Return the parcels whose contents change.
+
+    That needs no stock levels. They only decide whether a bundle joins a parcel, which changes in either case.
+    """
     plan = _plan(view, edit, Context(now=edit.at))
     return tuple(sorted(change.number for change in plan.parcels if change.removed or change.exchanged))
 
@@ -232,7 +234,8 @@ def _shortage(edit: orders.EditRequested, needed: Sequence[Units], available: Qu
     for (_, sku), quantity in available.items():
         total[sku] += quantity
     numbers = {line.number for line in edit.lines}
-    allocated = [item for sku, quantity in total.items() for item in take_sku(needed[::-1], sku, quantity)]
+    last_line_first = needed[::-1]  # `take_sku` starts at the end, so the earlier lines get the stock
+    allocated = [item for sku, quantity in total.items() for item in take_sku(last_line_first, sku, quantity)]
     missing = subtract_units([item for item in needed if item.line in numbers], allocated)
     warehouses = {warehouse for warehouse, _ in available}
     for bundle in edit.bundles:

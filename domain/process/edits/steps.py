@@ -199,7 +199,10 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
 
 
 def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
-    """Request a sync, which has skipped the payment so far. It finds reviews, refunds and disputes before goods move."""
+    """Request a sync once no edit's payment needs another call.
+
+    Syncs skip such a payment until then. This one finds its reviews, refunds and disputes before goods move.
+    """
     view = after(view, changes)
     if view.payment.unsettled_surcharges():
         return ()

@@ -5,13 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.core.context import (
-    Context,
-    StepResult,
-    on_order,
-    on_payment,
-    parcel_stock,
-)
+from orderwright.domain.process.core.context import Context, StepResult, on_order, on_payment, parcel_stock
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -49,7 +43,8 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
     expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)
     if expired is None:
         return StepResult()
-    if not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments):
+    have_all_goods_shipped = not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments)
+    if have_all_goods_shipped:
         release = orders.ReleaseHold(
             reason=None, name=expired.name, note="nothing is left to hold", by="timer", at=context.now
         )

@@ -5,13 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, unexpected_response
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
@@ -45,7 +39,7 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
     request = outside.NotifyCustomer(
         key=_idempotency_key(view, key, context.restore),
         order_id=key.order_id,
-        person=(*view.order.former_people, view.placed.person)[0],
+        person=(*view.order.former_people, view.placed.person)[0],  # as submitted, before any address change
         template=template,
         facts=variables,
         label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
@@ -116,7 +110,7 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             return _cancelled_email(view, number)
         case Template.EDITED:
             return _edited_email(view, number)
-        case _:
+        case _:  # `Template.PAYMENT_DECLINED`
             code = view.payment.decline_codes.get(number)
             return "payment_unfinished" if code == outside.MUST_ACT else "payment_declined", ()
 

@@ -107,7 +107,11 @@ def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
 
 
 def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
-    """Yield the settled refunds that a lost dispute no longer pays. Staff may have paid them in full all the same."""
+    """Yield the refunds that the shop may owe again after winning an appeal.
+
+    A refund failed, and staff settled it because a lost dispute had paid the customer. The appeal took that money back.
+    Staff may also have paid the customer themselves, so the item only asks.
+    """
     currency = view.placed.total.currency
     for number, refund in view.payment.refunds.items():
         if not refund.paid_by_disputes:
@@ -165,6 +169,7 @@ def _appeal_key(refund: int, amount: int) -> str:
 
 
 def collect_actions(view: OrderView) -> tuple[Action, ...]:
+    """Return the ways to resolve goods that shipped unpaid. The items for unpaid parcels and for surplus offer them."""
     names = (ActionName.CHARGE_AGAIN, ActionName.RECORD_PAID_ELSEWHERE, ActionName.WRITE_OFF_PAYMENT)
     return tuple(Action(name, view.order_id) for name in names)
 

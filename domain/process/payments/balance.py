@@ -139,12 +139,12 @@ def _returned_twice(view: OrderView, currency: str) -> int:
 
 
 def _prepaid_total(payment: Payment) -> int:
-    """A prepayment is not an overpayment while it has a remainder, because the void step refunds that."""
+    """Return the prepayment while it has a remainder, else 0. That is no overpayment, because `void` refunds it."""
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
 
 
 def _reserves_credit(view: OrderView) -> bool:
-    """Return whether a worker will refund any excess. Until all goods have shipped, another edit can still use it."""
+    """Return whether an edited order keeps its credit, which another edit can use. A worker refunds the rest later."""
     return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
 
 
@@ -169,7 +169,7 @@ def refund_limit(view: OrderView) -> int:
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
     if _reserves_credit(view):
         reserved = max(reserved, unused_credit(view) - returned_overpayment(view))
-        if edit := view.order.editing:
+        if edit := view.order.editing:  # `unused_credit` excludes the payment for a pending edit
             reserved += view.payment.refundable(capture_id(view.order_id, edit.number))
     return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
 

@@ -7,7 +7,6 @@ reduce that charge. Money that the shop has already received, such as a gift car
 from collections import Counter
 from collections.abc import Collection, Sequence
 
-from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
@@ -16,11 +15,7 @@ from orderwright.domain.values import Money, OrderLine, Units, by_line
 
 def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -> Money:
     """Return the amount to capture for parcel `number`, treating the parcels in `after` as already paid."""
-    paid: Counter[int] = Counter()
-    for other, parcel in view.fulfillments.items():
-        if other in after or view.payment.is_paid(fulfillment_id(view.order_id, other)):
-            paid += units_by_line(parcel)
-    return _less_credit(view, paid, units_by_line(view.fulfillments[number]))
+    return _less_credit(view, paid_units(view, also=after), by_line(view.fulfillments[number].units))
 
 
 def outstanding_value(view: OrderView) -> Money:
@@ -29,9 +24,9 @@ def outstanding_value(view: OrderView) -> Money:
     outstanding: Counter[int] = Counter({units.line: units.quantity for units in view.order.to_plan()})
     for number, parcel in view.fulfillments.items():
         if view.payment.is_paid(fulfillment_id(view.order_id, number)):
-            paid += units_by_line(parcel)
+            paid += by_line(parcel.units)
         elif not parcel.stood_down:
-            outstanding += units_by_line(parcel)
+            outstanding += by_line(parcel.units)
     return _less_credit(view, paid, outstanding)
 
 
@@ -81,34 +76,32 @@ def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Mo
     credit = unused_credit(view)
     if not credit:
         return value
-    recorded = _paid_units(view)
+    recorded = paid_units(view)
     credit = max(0, credit - _incremental_value(view, recorded, paid - recorded).amount)
     return Money(amount=max(0, value.amount - credit), currency=value.currency)
 
 
-def _paid_units(view: OrderView) -> Counter[int]:
+def paid_units(view: OrderView, *, also: Collection[int] = ()) -> Counter[int]:
+    """Return the quantities by line in the parcels that are paid or settled, or whose number is in `also`."""
     units: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
-        if view.payment.is_paid(fulfillment_id(view.order_id, number)):
-            units += units_by_line(parcel)
+        if number in also or view.payment.is_paid(fulfillment_id(view.order_id, number)):
+            units += by_line(parcel.units)
     return units
 
 
 def value_paid(view: OrderView) -> Money:
     """Return the value of the parcels that are paid or settled."""
-    return _incremental_value(view, Counter(), _paid_units(view))
+    return _incremental_value(view, Counter(), paid_units(view))
 
 
 def value_not_cancelled(view: OrderView) -> Money:
     """Return the amount that the gateway collects if everything ships that is not cancelled."""
-    units = Counter({line.number: line.quantity for line in view.order.placed.lines} if view.order.placed else {})
-    for cancelled in view.order.cancelled:
-        units[cancelled.line] -= cancelled.quantity
-    return _incremental_value(view, Counter(), units)
+    return _incremental_value(view, Counter(), units_not_cancelled(view))
 
 
 def value_ordered(view: OrderView, *, original: bool = False) -> Money:
-    """Return the amount that the gateway would collect for the whole order, before or after its edits if that is more.
+    """Return what the gateway would collect for the whole order: the larger of the amounts before and after its edits.
 
     With `original`, return the amount before the edits.
     """
@@ -127,24 +120,26 @@ def value_handed_over(view: OrderView, additional: Sequence[Units] = ()) -> Mone
     units = by_line(additional)
     for parcel in view.fulfillments.values():
         if parcel.handed_over:
-            units += units_by_line(parcel)
+            units += by_line(parcel.units)
     return _incremental_value(view, Counter(), units)
 
 
 def value_cancelled(view: OrderView, units: Counter[int]) -> Money:
     """Return how much less the gateway collects if these units are cancelled on top of earlier cancellations."""
-    return _incremental_value(view, _remaining_units(view) - units, units)
+    remaining = units_not_cancelled(view, view.order.cancelling_units)
+    return _incremental_value(view, remaining - units, units)
 
 
 def value_remaining(view: OrderView) -> Money:
     """Return `value_not_cancelled` as it will be after the pending line cancellations."""
-    return _incremental_value(view, Counter(), _remaining_units(view))
+    return _incremental_value(view, Counter(), units_not_cancelled(view, view.order.cancelling_units))
 
 
-def _remaining_units(view: OrderView) -> Counter[int]:
+def units_not_cancelled(view: OrderView, cancelling: Sequence[Units] = ()) -> Counter[int]:
+    """Return the ordered quantities by line, less the completed cancellations and `cancelling`."""
     lines = view.order.placed.lines if view.order.placed else ()
     kept = Counter({line.number: line.quantity for line in lines})
-    for cancelled in (*view.order.cancelled, *view.order.cancelling_units):
+    for cancelled in (*view.order.cancelled, *cancelling):
         kept[cancelled.line] -= cancelled.quantity
     return kept
 
@@ -156,10 +151,6 @@ def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[i
         raise ValueError(f"{view.order_id}: there is no such order")
     amount = _gateway_total(placed, captured + units) - _gateway_total(placed, captured)
     return Money(amount=amount, currency=placed.total.currency)
-
-
-def units_by_line(parcel: Fulfillment) -> Counter[int]:
-    return by_line(parcel.units)
 
 
 def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:

@@ -60,6 +60,7 @@ def hold_cause(view: OrderView, name: str) -> str:
 
 
 def _is_capture_in_review(view: OrderView) -> bool:
+    """Return whether the current authorization has an open review and money that is still to be captured."""
     payment = view.payment
     in_review = any(
         (alert.payment, alert.kind, alert.outcome) == (payment.reference, "review", "")

@@ -8,8 +8,7 @@ minor currency units, such as cents.
 from collections import Counter
 
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.capture_amounts import gross_value, units_by_line
-from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.process.payments.capture_amounts import gross_value, paid_units, units_not_cancelled
 
 
 def refunded(view: OrderView) -> int:
@@ -19,12 +18,8 @@ def refunded(view: OrderView) -> int:
 
 def refundable(view: OrderView) -> int:
     """Return how much of the outside payment paid for shipped goods and is not yet refunded."""
-    paid: Counter[int] = Counter()
-    for number, parcel in view.fulfillments.items():
-        if view.payment.is_paid(fulfillment_id(view.order_id, number)):
-            paid += units_by_line(parcel)
     placed = view.order.placed
-    return min(placed.settled_elsewhere(), gross_value(placed, paid)) - refunded(view) if placed else 0
+    return min(placed.settled_elsewhere(), gross_value(placed, paid_units(view))) - refunded(view) if placed else 0
 
 
 def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
@@ -32,10 +27,8 @@ def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
     placed = view.order.placed
     if placed is None or not placed.settled:
         return 0
-    kept = Counter({line.number: line.quantity for line in placed.lines})
-    for units in view.order.cancelled:
-        kept[units.line] -= units.quantity
-    return max(0, placed.settled_elsewhere() - gross_value(placed, kept - Counter(cancelling)))
+    kept = units_not_cancelled(view) - Counter(cancelling)
+    return max(0, placed.settled_elsewhere() - gross_value(placed, kept))
 
 
 def unsettled(view: OrderView) -> int:

@@ -5,7 +5,7 @@ the refund or records that the customer was refunded another way.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 
 from orderwright.domain import outside
@@ -26,14 +26,13 @@ from orderwright.domain.process.core.context import (
     unexpected_response,
 )
 from orderwright.domain.process.core.events import OutsideRefundApproved
-from orderwright.domain.process.core.jobs import JobKey
-from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import refund_limit
-from orderwright.domain.process.payments.capture_amounts import units_by_line
 from orderwright.domain.process.payments.sync_step import request_sync
 from orderwright.domain.returns import ReturnCredited
-from orderwright.domain.streams import fulfillment_id, process_stream
+from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
 from orderwright.domain.values import Money, Units, by_line
 
 
@@ -70,12 +69,15 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
     units = _validate_units(view, placed, lines)
-    fee = refundable_shipping(view) if shipping else 0
+    shipping_amount = refundable_shipping(view) if shipping else 0
     owed = 0  # the part that an operator must refund outside the gateway
     if amount is None:
         at_gateway = refund_limit(view)
         elsewhere = non_gateway_refunds.refundable(view)
-        amount = price(view, units, fee) - deduction - already_paid if is_itemized else at_gateway + elsewhere
+        if is_itemized:
+            amount = price(view, units, shipping_amount) - deduction - already_paid
+        else:
+            amount = at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
             owed = amount - at_gateway
             amount = at_gateway
@@ -98,7 +100,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         note=note,
         at=now,
         units=units,
-        shipping=fee,
+        shipping=shipping_amount,
         request_digest=request_digest,
     )
     if not owed:
@@ -107,7 +109,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         amount=Money(amount=owed, currency=placed.total.currency),
         refund=len(view.payment.refunds) + 1 if amount else 0,
         units=units,
-        shipping=fee,
+        shipping=shipping_amount,
         reason=str(reason),
         by=by,
         note=note,
@@ -142,7 +144,7 @@ def refundable_units(view: OrderView) -> Counter[int]:
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
         if fulfillment_id(view.order_id, number) in view.payment.captured:
-            paid += units_by_line(parcel)
+            paid += by_line(parcel.units)
     return paid - refunded_units(view) - view.returns.replaced(view.order_id)
 
 
@@ -168,6 +170,7 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
 def _approved_refunds(view: OrderView) -> list[payments.Refund | OutsideRefundApproved | ReturnCredited]:
     """Return each refund once, unless it was withdrawn entirely. A refund may have a gateway and an outside part."""
     kept = {number: refund for number, refund in view.payment.refunds.items() if refund.kept()}
+    # A return whose deductions left nothing to pay has no refund, but its units count as refunded.
     fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
     return [
         *kept.values(),
@@ -205,6 +208,14 @@ def refundable_shipping(view: OrderView) -> int:
             "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"
         )
     return refundable
+
+
+def unsent_refund_jobs(view: OrderView) -> Iterator[LocalJobKey]:
+    """Yield the job of each refund share that is owed and that the gateway has not accepted."""
+    for refund in view.payment.refunds.values():
+        for parcel, share in refund.shares.items():
+            if share.is_unsent():
+                yield Step.REFUND, fulfillment_number(parcel), share.ordinal
 
 
 def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:

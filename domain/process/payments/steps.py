@@ -161,6 +161,7 @@ def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, c
 
 
 def _can_hold(view: OrderView) -> bool:
+    """Return whether the order is open and keeps some goods, so that a hold or a cancellation has an effect."""
     return not view.order.is_ending() and bool(view.order.to_plan() or view.order.assignments)
 
 
@@ -210,8 +211,8 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
         note += f": {format_money(response.available)} authorized, {format_money(capture_amounts.outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
-    is_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
-    until = None if is_completed or view.has_unpaid_shipment() else now + context.policy.payment_answer
+    is_checkout_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
+    until = None if is_checkout_completed or view.has_unpaid_shipment() else now + context.policy.payment_answer
     return on_order(
         view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
     )
@@ -263,7 +264,7 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
     else:
         parcel_amount = capture_amounts.parcel_value(view, key.part)
         other_shares = _combined_shares(view, key.part, parcel_amount)
-        amount = _sum(parcel_amount, other_shares)
+        amount = sum([share.amount for share in other_shares], parcel_amount)
         last = _is_final_capture(view, key.part, other_shares)
     command = payments.StartCapture(
         fulfillment_id=parcel_id,
@@ -318,10 +319,6 @@ def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payme
             total += share.amount
             included.append(other)
     return tuple(shares)
-
-
-def _sum(amount: Money, other_shares: Sequence[payments.ParcelShare]) -> Money:
-    return Money(amount=amount.amount + sum([share.amount.amount for share in other_shares]), currency=amount.currency)
 
 
 def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payments.ParcelShare]) -> bool:
@@ -379,7 +376,7 @@ def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
         return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
     changes = on_payment(view, start)
     target = payment.reference or ""
-    if not payment.remainder():
+    if not payment.remainder():  # the void is for a checkout payment that the order never used
         target = payment.open.token if payment.open else payment.unused[0].token
     request = outside.VoidPayment(key=idempotency_key(changes, _open_key(view)), authorization=target)
     return external_call(changes, request, _pending_since(view), context)

@@ -34,6 +34,7 @@ def compare(
         found = list(differences(view.order_id, view.payment, state, now))
         view = extend(view, stream, found)
         events += found
+    # While an operation is pending, keep the earlier list of unused payments. Another sync follows its result.
     unused = before.unused if before.open else tuple(_unused_payments(view, states))
     events.append(payments.PaymentSynced(unused=unused, at=now))
     commands: list[PlaceHold | ReleaseHold] = []

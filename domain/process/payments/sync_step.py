@@ -10,13 +10,7 @@ from datetime import timedelta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    on_payment,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, on_payment, unexpected_response
 from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
@@ -27,6 +21,7 @@ from orderwright.domain.process.payments.timing import ended_unseen, sync_ordina
 MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
 """If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""
 MAX_SYNC_AGE = timedelta(hours=1)
+"""A job that requested a sync longer ago than this requests another before it starts."""
 
 
 def begin_sync(view: OrderView, key: JobKey, context: Context) -> StepResult:

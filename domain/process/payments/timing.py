@@ -19,7 +19,8 @@ def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
     from_checkout = [
         policy.sync_payments and token.startswith(policy.paid_before) for token in view.order.payment_tokens()
     ]
-    has_waited_already = view.payment.authorizations and not any(from_checkout)  # otherwise none would have started
+    # Any other token is authorized only from the release date, so an earlier attempt shows that the date has passed.
+    has_waited_already = view.payment.authorizations and not any(from_checkout)
     return None if from_checkout[-1] or has_waited_already else due
 
 

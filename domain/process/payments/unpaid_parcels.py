@@ -10,8 +10,8 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import Changes, on_order, on_payment
-from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.core.context import Changes, after, on_order, on_payment
+from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import balance, repaid
 from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
@@ -56,9 +56,9 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
             note=note,
             at=now,
         )
-        for stream, events in on_payment(view, settled):
-            view = extend(view, stream, events)  # type: ignore[arg-type]
-            changes += ((stream, events),)
+        settlement = on_payment(view, settled)
+        view = after(view, settlement)
+        changes += settlement
     return changes + _release_payment_hold(view, by, note, now)
 
 

@@ -24,12 +24,13 @@ from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import awaited
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value
+from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.recovery import goods, money, surcharges
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.process.recovery.request import unrecorded
 from orderwright.domain.process.stock.allocation import backordered_stock
-from orderwright.domain.streams import fulfillment_number, process_stream, stock_stream
+from orderwright.domain.streams import process_stream, stock_stream
 
 SERVICE_NAMES = {"payment": "payment gateway", "carrier": "carrier", "warehouse": "warehouse service"}
 _SIGNS_OF_A_CHANGE = (
@@ -86,16 +87,16 @@ def record_lost_calls(
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
     draft, refunds = _record(draft, response)
-    is_in_backup = confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
-    if lost or is_in_backup:
+    predates_restore = confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
+    if lost or predates_restore:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         _doubt_remaining_steps(draft, view, response)
-    jobs_to_confirm = list(_unsent_refunds(draft.view)) if refunds or "payment" in response.unverifiable else []
+    jobs_to_confirm = list(unsent_refund_jobs(draft.view)) if refunds or "payment" in response.unverifiable else []
     if jobs_to_confirm:
         draft.doubts.append("an approved refund may already have been paid")
     if draft.view.order.cancelling and draft.shipped:
         order = draft.view.order
-        jobs_to_confirm.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))
+        jobs_to_confirm.append((Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1))  # as in `scheduling`
     return _finish(draft, response, found, jobs_to_confirm)
 
 
@@ -188,12 +189,6 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
     may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
     return needs_no_label or response.manual_labels or may_have_label
-
-
-def _unsent_refunds(view: OrderView) -> Iterator[LocalJobKey]:
-    for _, parcel, share in view.payment.shares():
-        if share.is_unsent():
-            yield Step.REFUND, fulfillment_number(parcel), share.ordinal
 
 
 def _finish(

@@ -85,7 +85,10 @@ class Call(NamedTuple):
 
 @dataclass(slots=True)
 class Draft:
-    """An order with the events that the check has produced so far. Each `take` method shortens `calls`."""
+    """An order with the events that the check has produced so far. Each `take` method shortens `calls`.
+
+    `doubts`, `unrecorded` and `shipped` become the fields of `RecoveryChecked` with those names.
+    """
 
     view: OrderView
     context: Context

@@ -18,7 +18,6 @@ from orderwright.domain.process.core.context import (
     after,
     on_fulfillment,
     on_order,
-    on_stocks,
     parcel_stock,
     request_check,
 )
@@ -31,7 +30,6 @@ from orderwright.domain.process.shipping import departures, parcels, picking
 from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus
 from orderwright.domain.process.shipping.surplus_acceptance import accept_units
 from orderwright.domain.process.stock.allocation import allocate, split_physical_and_digital, stock_to_allocate
-from orderwright.domain.stock import ConfirmShipped
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
 from orderwright.domain.values import Money
 
@@ -143,8 +141,8 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     if tracking or parcel.tracking or not parcel.needs_label():
         return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
     handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
-    deductions = ((stream, ConfirmShipped(fulfillment_id=parcel_id)) for stream in sorted(parcel_stock(view, number)))
-    return ((fulfillment_stream(view.order_id, number), (handed_over,)), *on_stocks(context, deductions))
+    deductions = departures.deduct_allocated(view, number, context)
+    return ((fulfillment_stream(view.order_id, number), (handed_over,)), *deductions)
 
 
 def request_recount(view: OrderView, number: int, context: Context) -> Changes:
@@ -269,20 +267,20 @@ def _lost_captures(draft: Draft) -> list[tuple[Call, Money]]:
     return [(call, call.answer.amount) for call in calls if isinstance(call.answer, outside.PaymentCaptured)]
 
 
-def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCalls) -> Iterator[str]:
+def _unconfirmed_contents(before: Draft, replayed: Draft, response: outside.LostCalls) -> Iterator[str]:
     """Yield a doubt if the parcels that left may have contained other units than the replay gave them.
 
-    `before` and `after` are the draft without and with the replay. A parcel's contents are confirmed if the backup has
-    them, if a lost capture equals their value, or if the parcel must have held all units.
+    `before` is the draft without the replay. A parcel's contents are confirmed if the backup has them, if a lost
+    capture equals their value, or if the parcel must have held all units.
     """
-    view = after.view
+    view = replayed.view
     for number in _shipped_after_a_change(before, view):
         yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
     left = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
     unpaid = [number for number in left if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
-    confirmed, captures = _match_captures(after)
+    confirmed, captures = _match_captures(replayed)
     if captures:  # one capture can pay for several parcels, and Stripe reports the key of only the last one
-        captured = sum(amount.amount for _, amount in captures) + _captured_without_key(after, response)
+        captured = sum(amount.amount for _, amount in captures) + _captured_without_key(replayed, response)
         value = 0
         for number in [n for n in unpaid if n not in confirmed and view.fulfillments[n].handed_over]:
             if value < captured:
@@ -294,7 +292,7 @@ def _unconfirmed_contents(before: Draft, after: Draft, response: outside.LostCal
     for number in unpaid:
         if number not in {*confirmed, *before.view.fulfillments} and not _holds_all_units(before, view, number):
             yield f"the contents of parcel {number} are unknown"
-        elif number not in confirmed and after.of_step(Step.PICK, number):  # a short pick caused another request
+        elif number not in confirmed and replayed.of_step(Step.PICK, number):  # a short pick caused another request
             yield f"parcel {number} was picked again, so units may have been missing from it"
 
 
@@ -341,7 +339,7 @@ def _captured_without_key(draft: Draft, response: outside.LostCalls) -> int:
 def _holds_all_units(before: Draft, view: OrderView, number: int) -> bool:
     """Return whether the lost parcel must have contained every physical unit that the order had to plan."""
     parcel = view.fulfillments[number]
-    if parcel.created and not parcel.created.warehouse:
+    if parcel.created and not parcel.created.warehouse:  # digital goods
         return True
     digital = {line.number for line in view.placed.lines if line.digital}
     to_plan = sum(units.quantity for units in before.view.order.to_plan() if units.line not in digital)

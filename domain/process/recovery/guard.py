@@ -121,7 +121,8 @@ def look_up_first(view: OrderView, result: StepResult) -> StepResult:
     The check leaves such calls unrecorded if they do not fit the order, and those of lost returns.
     """
     recovery = view.process.recovery
-    if recovery.restored_at and edit_of(result.request):  # the check does not find an edit after several unpaid ones
+    # The check misses the payment of a lost edit if several lost edits without a payment precede it.
+    if recovery.restored_at and edit_of(result.request):
         return replace(result, inquire=True)
     if recovery.restored_at is None or not isinstance(result.request, outside.ParcelRequest | outside.PickRequest):
         return result

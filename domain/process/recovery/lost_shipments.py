@@ -25,7 +25,7 @@ def unrecorded_parcels(view: OrderView) -> list[int]:
     for other in sorted(view.fulfillments.keys() - noted.keys()):
         if reported := next((number for number in lost if _is_reported_as(view, number, other)), 0):
             lost.remove(reported)
-    if not lost and _unexplained_captures(view) > 0:
+    if not lost and _unexplained_captures(view) > 0:  # more goods were captured than staff have reported
         return sorted(noted)
     return lost
 

@@ -214,16 +214,18 @@ def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
     return unexplained
 
 
-def _approved_refund(payment: payments.Payment, call: Call, refunded: outside.PaymentRefunded, before: datetime) -> int:
+def _approved_refund(
+    payment: payments.Payment, call: Call, paid: outside.PaymentRefunded, restored_at: datetime
+) -> int:
     """Return the number of the refund that this call paid, or 0.
 
     A refund that was approved after the restore is another one, unless it repeats the same request.
     """
     for number, parcel, share in payment.shares():
         refund = payment.refunds[number]
-        same = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, refunded.amount)
-        is_in_backup = refund.approved_at is not None and refund.approved_at < before
-        is_repeated = refund.request_digest == refunded.request_digest and refund.request_digest not in {"", NO_KEY}
+        same = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, paid.amount)
+        is_in_backup = refund.approved_at is not None and refund.approved_at < restored_at
+        is_repeated = refund.request_digest == paid.request_digest and refund.request_digest not in {"", NO_KEY}
         if same and share.is_unsent() and (is_in_backup or is_repeated):
             return number
     return 0

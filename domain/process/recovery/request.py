@@ -18,6 +18,7 @@ _KEY = re.compile(
     r"(?:capture|refund:\d+|label|label-refund|pick|stand-down|scan))):(?P<ordinal>\d{1,9})",
     re.ASCII,
 )
+"""An idempotency key of a call with a side effect, such as `A1+2:label:1`: a series of calls, and the ordinal in it."""
 
 
 def begin_recover(view: OrderView, key: JobKey, context: Context) -> StepResult:

@@ -48,7 +48,10 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
 def _with_restocking(
     view: OrderView, number: int, units: tuple[Units, ...], words: str, actions: tuple[Action, ...]
 ) -> Advice:
-    """Add a form of each action that also restocks a returned parcel. It is a claim, so it cannot be repeated."""
+    """Add a variant of each action that also restocks a returned parcel.
+
+    Each variant is a claim, which reserves its units, so that they cannot be restocked twice.
+    """
     parcel = view.fulfillments[number]
     if parcel.undelivered != "returned" or parcel.is_untracked() or charged_but_lacking(view, number):
         return words, actions
@@ -121,15 +124,13 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
     """
     if wait := wait_for_payment(view):
         return wait
-    in_full = [
-        replace(action, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
-        for action in (refund, resend)
-    ]
+    refund_in_full = replace(refund, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
+    resend_in_full = replace(resend, earlier_refunds=EarlierRefunds.IGNORE, when=Condition.UNRELATED_REFUND)
     show = Action(ActionName.SHOW_ORDER, view.order_id)
     has_earlier_refund = earlier_refunds.unitemized(view) or earlier_refunds.refunded_by_line(view) & quantities
     if not _is_captured(view, quantities):
         if has_earlier_refund or earlier_refunds.refunded_in_shop(view):
-            resend = in_full[1]
+            resend = resend_in_full
         or_replace = "" if view.is_erased else ", or send a replacement"
         if view.has_unpaid_shipment():
             return f"{_NOT_CAPTURED} First resolve the payment{or_replace}.", (show, resend)
@@ -137,9 +138,9 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         return f"{_NOT_CAPTURED} {advice}", (close, resend)
     if has_earlier_refund:
         deduct = replace(refund, units=(), earlier_refunds=EarlierRefunds.DEDUCT)
-        return f"{words} {_DEDUCT}", (deduct, *in_full)
+        return f"{words} {_DEDUCT}", (deduct, refund_in_full, resend_in_full)
     if earlier_refunds.refunded_in_shop(view):
-        return f"{words} {_CHECK_SHOP}", (show, *in_full)
+        return f"{words} {_CHECK_SHOP}", (show, refund_in_full, resend_in_full)
     if view.returns.link:
         return words, (refund, resend, replace(close, when=Condition.NOT_CAPTURED))
     return words, (refund, resend)

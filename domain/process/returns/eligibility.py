@@ -120,4 +120,5 @@ def unclaimed_units(view: OrderView, parcel: int) -> Counter[int]:
 
 
 def _unreserved(view: OrderView) -> Counter[int]:
+    """Return the shipped units that no claim or return reserves."""
     return shipped_units(view) - sum((item.reserved() for item in view.returns.billed().values()), Counter[int]())

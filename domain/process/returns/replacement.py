@@ -101,7 +101,7 @@ def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) ->
 
 
 def _lines(
-    original: OrderPlaced, units: Sequence[Units], new: Replacement, first: int
+    original: OrderPlaced, units: Sequence[Units], new: Replacement, first_free_number: int
 ) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
     """Return the replacement's lines and bundles. A bundle that is not exchanged keeps the recipe that applied."""
     quantities = by_line(units)
@@ -135,7 +135,7 @@ def _lines(
             f"{decode_id(nested[0].sku)}; choose another SKU",
             field="skus",
         )
-    expanded, added = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first)
+    expanded, added = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first_free_number)
     return expanded, (*kept, *added)
 
 

@@ -35,7 +35,10 @@ from orderwright.domain.values import Units, by_line
 
 
 class Terms(Struct, frozen=True, kw_only=True):
-    """An operator's settlement. `fee` (in minor units) and `shipping` apply to a refund."""
+    """An operator's settlement. `fee` (in minor units) and `shipping` apply to a refund.
+
+    `request_id` identifies a request that has an idempotency key, so that its repetition after a restore is recognized.
+    """
 
     resolution: Resolution
     fee: int = 0
@@ -135,15 +138,12 @@ def _covered_by_earlier_refunds(
     return units if choice is EarlierRefunds.DEDUCT else Counter()
 
 
-def _uncompensated(view: OrderView) -> Counter[int]:
-    return shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
-
-
 def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
-    """A replacement order needs no check, because only its returns can compensate its units."""
-    if view.returns.link:
+    """Refuse units that are already refunded or replaced."""
+    if view.returns.link:  # only returns can compensate the units of a replacement order, and they reserve them
         return
-    if excess := quantities - _uncompensated(view):
+    uncompensated = shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
+    if excess := quantities - uncompensated:
         raise CommandRefused(
             f"some of these units are already refunded: {format_units(units_of(view, excess))}. Choose 'deduct' "
             "to exclude those units from this refund or replacement",
@@ -189,8 +189,8 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
             field="fee",
         )
     due = value - terms.fee
-    external = 0
-    own = 0
+    external = 0  # deducted for refunds at the provider and lost disputes
+    own = 0  # deducted for the shop's other refunds that named no goods
     if terms.earlier_refunds is EarlierRefunds.DEDUCT:
         external = placed.round_down(min(due, refunded_at_provider(paid)))
         own = placed.round_down(min(due - external, refunded_by_amount(paid)))

@@ -9,9 +9,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.process.core.actions import Action, ActionName, Condition
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.attention import (
-    collect_actions,
-)
+from orderwright.domain.process.payments.attention import collect_actions
 from orderwright.domain.process.shipping import goods_checks
 from orderwright.domain.process.shipping.surplus import cancelled_surplus, reason_not_to_collect, unbilled_surplus
 from orderwright.domain.values import Units, common_units, subtract_units

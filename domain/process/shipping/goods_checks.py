@@ -169,13 +169,14 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             if _awaits_charge(view, check):
                 return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
             claims = _claims(view, check)
-            claim = "refund" if view.is_erased else "reship or refund"
+            remedy = "refund" if view.is_erased else "reship or refund"
             counts = recounts(warehouse, check.request.units)
             if charged_but_lacking(view, number):
                 problem = f"Parcel {number} has shipped without {units}, for which the customer is charged"
                 certain_claims = [replace(claim, when=None) for claim in claims]
-                return problem, _LACKING_ACTION.format(claim=claim.capitalize()), (*certain_claims, dismiss, *counts)
-            return problem, _SHIPPED_ADDITION_ACTION.format(claim=claim), (dismiss, *claims, *counts)
+                advice = _LACKING_ACTION.format(remedy=remedy.capitalize())
+                return problem, advice, (*certain_claims, dismiss, *counts)
+            return problem, _SHIPPED_ADDITION_ACTION.format(remedy=remedy), (dismiss, *claims, *counts)
         case "addition":
             problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
             return problem, _ADDITION_ACTION.format(label=label), (dismiss, report_if_left)
@@ -279,10 +280,10 @@ _ADDITION_ACTION = (
     "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
-    "The units are recorded as shipped. If the parcel lacked them, {claim} as lost those that are charged, "
+    "The units are recorded as shipped. If the parcel lacked them, {remedy} as lost those that are charged, "
     "and correct the stock. Then dismiss this item."
 )
-_LACKING_ACTION = "{claim} the units as lost, and correct the stock. Then dismiss this item."
+_LACKING_ACTION = "{remedy} the units as lost, and correct the stock. Then dismiss this item."
 _UNPAID_ADDITION_ACTION = "The units are unpaid. First resolve the parcel's unpaid goods, then return to this item."
 _DEDUCTION_ACTION = "Count again, including packed parcels, and correct the stock. Then dismiss this item."
 _UNDEDUCTED_ACTION = (

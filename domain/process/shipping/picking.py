@@ -182,7 +182,7 @@ def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, contex
 
 
 def _poll_interval(waiting: timedelta) -> timedelta:
-    """Return the polling interval, which grows with the time spent waiting."""
+    """Return the polling interval, which grows after at most 20 polls until it reaches the last one."""
     for interval in POLL_INTERVALS:
         if waiting < interval * 20:
             return interval

@@ -56,7 +56,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
     if is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
     parcel = view.fulfillments[key.part]
-    if _may_have_left_with_old_label(parcel, response, context):
+    if _may_have_left_with_old_label(parcel, response, context):  # assume its delivery, as for an untracked parcel
         return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
     left_at = parcel.left_at or response.at
     at = max(response.at, left_at)  # no outcome precedes the hand-over
@@ -83,7 +83,7 @@ def _may_have_left_with_old_label(
 
 
 def tracking_interval(in_transit: timedelta) -> timedelta:
-    """Return the polling interval, which grows with the time in transit."""
+    """Return the polling interval, which grows after at most 20 polls until it reaches the last one."""
     for interval in TRACKING_INTERVALS:
         if in_transit < interval * 20:
             return interval

@@ -95,7 +95,7 @@ def may_have_taken_effect(view: OrderView, job: Job) -> bool:
 
 
 def stock_to_begin(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
-    """Return the stock streams that `begin` needs for this job."""
+    """Return the stock streams that `begin` needs: the step's own, or else those that `recover_first` may change."""
     streams = DEFINITIONS[key.step].stock_to_begin
     return streams(view, warehouses) if streams else recovery.stock_to_dispatch(view, key, warehouses)
 

@@ -7,6 +7,8 @@ from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 _CUSTOM_STEP_VERBS = {Step.CUSTOM: "run", Step.UNDO: "undo", Step.EXPIRE: "time out"}
+_STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID}
+"""The steps whose `part` selects a kind of job, such as `jobs.REFUND_APPROVAL`, and is no parcel number."""
 
 
 def describe_job(view: OrderView, job: JobKey) -> str:
@@ -16,5 +18,5 @@ def describe_job(view: OrderView, job: JobKey) -> str:
     if task:
         return f"{_CUSTOM_STEP_VERBS[job.step]} the step {task.label}"
     subject = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}.get(job.step, "parcel")
-    suffix = f" ({subject} {job.part})" if job.part and job.step not in {Step.EXPIRE, Step.CANCEL, Step.VOID} else ""
+    suffix = f" ({subject} {job.part})" if job.part and job.step not in _STEPS_WITHOUT_SUBJECT else ""
     return DEFINITIONS[job.step].description + suffix

@@ -189,7 +189,7 @@ def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
 
 
 def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
-    """Replace the label and the weight of a parcel whose contents change. A label bought elsewhere is not tracked."""
+    """Outdate the measurements and the label of a parcel whose contents change. Only a `followed` label counts."""
     parcel = view.fulfillments[number]
     is_measured = parcel.details and (parcel.details.weight_g or parcel.details.size_cm)
     has_current_label = parcel.tracking and parcel.followed and not parcel.outdated
@@ -209,7 +209,11 @@ def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments
 
 
 def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
-    """Return the warehouses that may ship the order, most preferred first. A store is staffed by the shop."""
+    """Return the warehouses that may ship the order, most preferred first.
+
+    A pickup that the shop's staff prepare has one store: the named one, or else the first that is not external. The
+    shop's warehouse rule is called only if there is `demand`.
+    """
     placed = view.placed
     policy = context.policy
     pickup = _pickup_sender(placed, context)
@@ -238,7 +242,7 @@ def _is_excluded(view: OrderView, warehouse: str, sku: str = "") -> bool:
 def available_units(
     view: OrderView, demand: Sequence[Units], warehouses: Sequence[Warehouse], context: Context
 ) -> dict[tuple[str, str], int]:
-    """Return the units that older orders leave for this one, by (warehouse, sku). Only `demand` is sure to be counted."""
+    """Return the units that older orders leave for this one, by (warehouse, sku). The count may stop at `demand`."""
     tracked = _tracked(context.warehouses, context)
     places = _places(view, context)
     available = {}

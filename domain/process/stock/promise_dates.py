@@ -1,7 +1,7 @@
 """Compute when backordered units will be in stock, by matching the backorder queues to the incoming deliveries.
 
-The rule is that of `backorder_queue.py`: an order gets what the older orders leave, at any warehouse. Where it is open
-from which warehouse they will ship, the date assumes the worst. It also assumes that each delivery is received on time.
+The rule is that of `backorder_queue.py`: an order gets what the older orders leave, at any warehouse. If several
+warehouses could ship the older orders, the date assumes the worst choice. It also assumes that no delivery is late.
 """
 
 from collections import defaultdict
@@ -121,7 +121,7 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 
 
 def next_available(needed: Mapping[str, int], supplies: Supplies, rules: PromiseRules, now: datetime) -> date | None:
-    """Return when a delivery first leaves these units, by SKU, for a new order. Several units form a bundle."""
+    """Return when a delivery first leaves these units, by SKU, for a new order. One warehouse must have them all."""
     current = _current(supplies, needed, rules, now)
     demands = [
         _Demand(current[sku], {warehouse: supply.queued for warehouse, supply in current[sku].items()}, units)
@@ -162,12 +162,15 @@ class _Demand(NamedTuple):
             return True
         flexible_at = {warehouse for warehouse, queued in self.ahead.items() if queued.flexible}
         if source is None:
-            is_settled = not (flexible_at and any(queued.local for queued in self.ahead.values()))
+            are_sources_certain = not (flexible_at and any(queued.local for queued in self.ahead.values()))
         else:
-            is_settled = source == home and flexible_at <= {home}
-        everyone = sum(supply.queued.flexible for supply in self.supplies.values())
+            are_sources_certain = source == home and flexible_at <= {home}
+        if are_sources_certain:
+            return True
+        # Otherwise the stock must suffice for all waiting orders, including the later ones.
+        all_flexible = sum(supply.queued.flexible for supply in self.supplies.values())
         spare = [supply.until(day) - supply.queued.local for supply in self._at(source).values()]
-        return is_settled or (min(spare) >= 0 and sum(spare) >= everyone)  # or there is enough for all orders
+        return min(spare) >= 0 and sum(spare) >= all_flexible
 
     def _at(self, source: str | None) -> dict[str, Supply]:
         return {warehouse: supply for warehouse, supply in self.supplies.items() if source in {None, warehouse}}

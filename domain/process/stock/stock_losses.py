@@ -98,7 +98,8 @@ def parcel_missed_by_count(
     """Return a parcel that keeps its units and may be packed. When it ships, they could be deducted a second time."""
     for parcel_id, quantity in stock.allocations.items():
         lost = removed.get(parcel_id, 0)
-        is_covered = lost in {quantity, -loss.quantity}  # by the check of the units that the parcel loses
+        # If the parcel loses all its units or bears the whole loss, the check from `short_pick` is enough.
+        is_covered = lost in {quantity, -loss.quantity}
         if parcel_id in progress and progress[parcel_id].may_be_packed() and not is_covered:
             return parcel_id
     return None
