@@ -92,18 +92,18 @@ class Client:
             raise OutcomeUnknown("the shop's reply to a batch does not list the objects that were sent")
         return results
 
-    def page(self, path: str, offset: int = 0, per_page: int = PAGE_SIZE, **query: object) -> Page:
+    def page(self, path: str, offset: int = 0, size: int = PAGE_SIZE, /, **query: object) -> Page:
         started = time.monotonic()
-        reply, headers = self.request(path, {"per_page": per_page, "offset": offset, **query})
+        reply, headers = self.request(path, {"per_page": size, "offset": offset, **query})
         # Without one of its refunds or notes, an order would be misread. Any other list is useful without an entry.
         items = _resources(reply, skip_damaged=not path.startswith("/orders/"))
         total = headers.get("x-wp-total", "")
         now = datetime.now(UTC)
         with suppress(ValueError, OverflowError):
             now = parsedate_to_datetime(headers.get("date", "")).replace(tzinfo=UTC)
-        has_more = isinstance(reply, list) and len(reply) >= per_page
+        has_more = isinstance(reply, list) and len(reply) >= size
         if re.fullmatch(r"[0-9]{1,12}", total):  # PHP omits the header after it has printed a warning
-            has_more = int(total) > offset + per_page
+            has_more = int(total) > offset + size
         return Page(items, has_more, now - timedelta(seconds=time.monotonic() - started))
 
     def pages(self, path: str, **query: object) -> Iterator[Page]:
