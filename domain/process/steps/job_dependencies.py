@@ -12,7 +12,7 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 KINDS_WITH_NAMES = frozenset({"warehouse", "step"})
 """The values of `StepDefinition.dependency` whose jobs may name a dependency, as `KIND:NAME`."""
 BUILT_IN_DEPENDENCIES = tuple(sorted(set(DEPENDENCY.values()) - {"step"}))
-"""The dependencies of every installation."""
+"""The dependencies of every installation. Custom steps have only named ones."""
 
 
 def dependency_of(job: Job | DesiredJob | JobRow) -> str:
@@ -48,7 +48,7 @@ def jobs_not_calling(dependencies: Collection[str], steps: Iterable[Step] = Step
     """Select the jobs of these steps that call none of the services."""
     if not dependencies:
         return JobFilter(steps)
-    blocked = {step for step, kind in DEPENDENCY.items() if kind in dependencies}
+    blocked = {step for step, kind in DEPENDENCY.items() if kind in dependencies}  # except jobs that name a service
     return JobFilter(
         (step for step in steps if step not in blocked or DEPENDENCY[step] in KINDS_WITH_NAMES),
         excluded=[*blocked, *(name for name in dependencies if ":" in name)],
