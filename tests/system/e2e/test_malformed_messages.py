@@ -20,13 +20,14 @@ from tests.kit.corpus.messages import ORDERS, RISK, MessageCase, messages
 from tests.kit.corpus.pgmq_rows import malformed_rows
 from tests.kit.fork_server import PEAK_MEMORY_ENV
 from tests.kit.program import Program, order_line
-from tests.kit.servers.closed_port import CLOSED_ADDRESS
+from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.e2e.raw_clients import amqp_connection
 
 pytestmark = [pytest.mark.process, pytest.mark.night]
 
-MAX_PEAK_BYTES = 64_000_000  # the intake needs 48 MB with PGMQ; the largest message would take 75 MB to decode
+MAX_PEAK_BYTES = 64_000_000  # the intake needs 49 MB with PGMQ; the largest message would take 75 MB to decode
+LARGE_BODY_BYTES = 500_000
 ROLES = ("intake", "dlq-consumer", "worker")
 DEAD_LETTERS = (
     "SELECT message_id, octet_length(body), octet_length(headers::text), body_size "
@@ -92,7 +93,7 @@ class Consumers:
         self._folder = program.folder
         self.roles = []
         for role in ROLES:
-            environment = {"ORDERWRIGHT_GATEWAY_URL": f"http://{CLOSED_ADDRESS}", PEAK_MEMORY_ENV: f"{role}.peak"}
+            environment = {PEAK_MEMORY_ENV: f"{role}.peak"}
             self.roles.append(self._stack.enter_context(program.running(role, **environment)))
 
     def query(self, query: str) -> list[tuple[Any, ...]]:
@@ -123,8 +124,11 @@ class Consumers:
 
 
 @pytest.fixture(params=["pgmq", "rabbitmq"])
-def consumers(request: pytest.FixtureRequest, tmp_path: Path, database: str) -> Iterator[Consumers]:
-    environment = {"DATABASE_URL": database}
+def consumers(
+    request: pytest.FixtureRequest, tmp_path: Path, database: str, simulator: Simulator
+) -> Iterator[Consumers]:
+    """The services must work, because a worker stops reading the queue of a step whose circuit breaker is open."""
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
     with psycopg.connect(database, autocommit=True) as observer:
         if request.param == "rabbitmq":
             url = request.getfixturevalue("rabbitmq")
@@ -145,9 +149,11 @@ def consumers(request: pytest.FixtureRequest, tmp_path: Path, database: str) -> 
 def send_all(consumers: Consumers) -> tuple[set[str], set[str]]:
     """Send the corpus. Return the message IDs expected as dead letters and the order IDs expected to be placed."""
     rejected, accepted = set[str](), set[str]()
-    for case in messages():
+    for number, case in enumerate(messages()):
         was_sent = consumers.send(case)
         assert was_sent or case.verdict == "either", case.id
+        if len(case.body) > LARGE_BODY_BYTES:  # wait, so that the peak does not depend on which messages share a batch
+            consumers.place(2_000 + number)
         if case.verdict == "letter":
             rejected.add(f"id {case.id}")
         elif case.verdict == "taken":
