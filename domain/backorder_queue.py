@@ -23,7 +23,7 @@ BEFORE_ALL = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Entry(NamedTuple):
-    """A waiting order."""
+    """A waiting order. `since` is its place in the queue, and `home` is the warehouse in whose stream it waits."""
 
     since: datetime
     order_id: str
@@ -34,7 +34,7 @@ class Entry(NamedTuple):
 
 
 class _Total(NamedTuple):
-    """The units that wait at one `home` and may come from the same warehouses."""
+    """The units of one kind of order: those that wait at `home` and may ship from `only_at` (if empty, anywhere)."""
 
     home: str
     only_at: tuple[str, ...]
@@ -81,9 +81,9 @@ class BackorderQueue:
         free_by_sku = _unallocated_by_sku(queues)
         free = free_by_sku[self.sku]
         stocked = [warehouse for warehouse, units in free.items() if units]
-        own = next((stock.claim_of(order_id) for stock in stocks.values() if order_id in stock.backorders), None)
-        queued = order_id if own else None
-        place = (own.since or BEFORE_ALL) if own else since
+        own_claim = next((stock.claim_of(order_id) for stock in stocks.values() if order_id in stock.backorders), None)
+        queued = order_id if own_claim else None
+        place = (own_claim.since or BEFORE_ALL) if own_claim else since
 
         # Where a bundle reserves its units depends on its other parts, so their queues count too.
         if len(stocked) > 1 and self._has_whole_bundle(free_by_sku):
@@ -203,7 +203,11 @@ class BackorderQueue:
         return total
 
     def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
-        """Yield what each order can get: in total, or by warehouse if a bundle needs the units in one place."""
+        """Yield what each order can get: in total (under the key ""), or by warehouse if it waits for a bundle.
+
+        An earlier bundle may take its units at another warehouse than `_reserve` assumes. The shares by warehouse are
+        therefore counted up to the order's quantity plus those `displaced` units, so that no gain is overlooked.
+        """
         free = self.unallocated()
         displaced = 0
         for entry in self.entries():
@@ -213,7 +217,7 @@ class BackorderQueue:
             limit = entry.quantity + displaced
             by_warehouse = {warehouse: min(free.get(warehouse, 0), limit) for warehouse in only_at or free}
             total = _reserve(free, entry.home, only_at, entry.quantity)
-            if entry.claim.bundle and len(free) > 1:  # it may take these units at another warehouse than `_reserve` did
+            if entry.claim.bundle and len(free) > 1:
                 displaced += total
             if total:
                 yield entry, by_warehouse if entry.claim.bundle else {"": total}
@@ -294,7 +298,7 @@ def _left_by(totals: Iterable[_Total], free: Mapping[str, int]) -> dict[str, int
 
 
 def _reserve(free: dict[str, int], home: str, only_at: tuple[str, ...], quantity: int) -> int:
-    """Take up to `quantity` units out of `free`, and return their number."""
+    """Take up to `quantity` units out of `free`, at `home` first, and return their number."""
     missing = quantity
     for warehouse in (home, *(only_at or free)):
         if taken := min(missing, free.get(warehouse, 0)):

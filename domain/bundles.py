@@ -54,7 +54,7 @@ class BundleLine(Struct, frozen=True, kw_only=True, gc=False):
 
     def needed_for(self, quantities: Mapping[int, int]) -> int:
         """Return the fewest bundles that contain these quantities by line number."""
-        return max(-(-quantities.get(item.line, 0) // item.quantity) for item in self.units(1))
+        return max(-(-quantities.get(item.line, 0) // item.quantity) for item in self.units(1))  # divides, rounding up
 
 
 def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tuple[OrderLine, ...]]:
@@ -66,9 +66,10 @@ def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tup
     count = line.quantity
     weights = [part.price_weight * part.quantity for part in recipe]
     amounts = _split_per_bundle(line.amount, count, weights)
+    # The share and the tax follow the prices. A free line has none, so there they follow the recipe's weights.
     shares = spread(line.share, amounts if line.amount else weights)
-    submitted = [amount - share for amount, share in zip(amounts, shares, strict=True)]
-    taxes = spread(line.tax, submitted if line.amount > line.share else weights)
+    without_shares = [amount - share for amount, share in zip(amounts, shares, strict=True)]
+    taxes = spread(line.tax, without_shares if line.amount > line.share else weights)
     discounts = spread(line.discount, weights)
     grams = _split_per_bundle(line.weight_g, count, [part.quantity for part in recipe])
     lines = [
@@ -94,7 +95,7 @@ def expand(line: OrderLine, recipe: Recipe, first: int) -> tuple[BundleLine, tup
 def expand_lines(
     lines: Sequence[OrderLine], recipes: Recipes, first: int
 ) -> tuple[tuple[OrderLine, ...], tuple[BundleLine, ...]]:
-    """Expand every line whose SKU has a recipe. Return the values for `OrderPlaced.lines` and `OrderPlaced.bundles`."""
+    """Return `OrderPlaced.lines` and `.bundles`. Lines with a recipe become components, numbered from `first`."""
     ordinary: list[OrderLine] = []
     components: list[OrderLine] = []
     bundles: list[BundleLine] = []
@@ -171,7 +172,7 @@ def require_whole(bundles: Sequence[BundleLine], units: Sequence[Units], advice:
 def require_within(
     bundles: Sequence[BundleLine], lines: Iterable[tuple[int, int]], limit: Counter[int], action: str
 ) -> None:
-    """Raise `CommandRefused` if a pair names more bundles than `limit` contains. The error names the bundle's line."""
+    """Refuse a (line, quantity) pair with more bundles than `limit` has. `action` describes `limit` in the error."""
     requested = dict(lines)
     for bundle in bundles:
         whole = bundle.whole_in(limit)

@@ -493,7 +493,8 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     - `person`: not sent. Its key encrypts the label files that the search finds.
     - `next_ordinals`: the first ordinal without a recorded result, by series. It is 1 for any other series.
     - `due`: the amount that the gateway collects for the whole order.
-    - `payments`: the references of the recorded authorizations.
+    - `tokens`: the order's payment tokens, ending with the current one.
+    - `payments`: the references of the recorded authorizations. `read_payments` also asks for the payments' states.
     - `uncaptured`, `captured`: the IDs of the unpaid parcels, and of the captures that a refund can draw on.
     - `refund_ordinals`: those of the approved refunds that are not sent, followed by the next free ordinal.
     - `next_parcel`: the number of the next new parcel, or 0 if all goods have shipped or are cancelled.

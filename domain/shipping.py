@@ -13,7 +13,7 @@ Size = tuple[float, float, float]
 HS_CODE_PATTERN = r"^[0-9]{4}(\.?[0-9]{2}){1,3}$"
 
 _EU_CUSTOMS_UNION = "AT BE BG CY CZ DE DK EE ES FI FR GR HR HU IE IT LT LU LV MC MT NL PL PT RO SE SI SK"
-_SPECIAL_POSTAL_CODES = {
+_SPECIAL_POSTAL_CODES = {  # by country: the prefixes of areas that count as separate customs areas
     "DE": ("27498", "78266"),  # Heligoland, Buesingen
     "ES": ("35", "38", "51", "52"),  # Canary Islands, Ceuta, Melilla
     "FI": ("22",),  # Aland

@@ -194,7 +194,7 @@ def movements(event: StockEvent) -> dict[str, int]:
 
 
 class Claim(Struct, frozen=True, kw_only=True, gc=False):
-    """The terms on which an order waits. See `StockBackordered`."""
+    """The terms on which an order waits for stock, unrelated to the claims of returns. See `StockBackordered`."""
 
     since: datetime | None = None
     reserved: int = 0
@@ -447,16 +447,16 @@ class Record(StockCommand, frozen=True, kw_only=True):
 
 
 class Effect(NamedTuple):
-    """What some events did to the totals. `moved` means that a waiting order changed its place or its warehouses."""
+    """What some events did to the totals. `BackorderQueue` decides from it whether a waiting order may have gained."""
 
-    freed: int
-    had_stock: bool
-    was_short: bool
-    moved: bool
+    freed: int  # the change in unallocated units, plus the units that backorders gave up
+    had_stock: bool  # some units were unallocated before the events
+    was_short: bool  # the backorders exceeded the unallocated units before the events
+    moved: bool  # a waiting order changed its place or its warehouses
 
 
 class _UndoRecord(NamedTuple):
-    """An uncommitted event, with the totals and the affected entry (None if absent) as they were before it."""
+    """An uncommitted event, with the totals and the allocation or backorder that it changes, as they were before it."""
 
     event: StockEvent
     on_hand: int
@@ -464,7 +464,7 @@ class _UndoRecord(NamedTuple):
     backordered: int
     incoming: Mapping[str, Incoming]
     counted_at: datetime | None
-    entry: int | None = None
+    entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
     position: Fraction | int = 0
     claim: Claim = _PLAIN_CLAIM
 
@@ -586,7 +586,7 @@ class Ledger:
         return events
 
     def effect(self, count: int) -> Effect:
-        """Return the effect of the latest `count` proposed events. Units that a backorder gives up count as freed."""
+        """Return the effect of the latest `count` proposed events."""
         changes = self._latest(count)
         stock = self.stock()
         before = changes[0] if changes else stock
@@ -641,6 +641,7 @@ class Ledger:
         return self._claims.get(order_id, _PLAIN_CLAIM)
 
     def _count_demand(self, order_id: str, sign: int) -> None:
+        """Add the order's backorder to `demand` (`sign` 1), or remove it (-1)."""
         claim = self._claim_of(order_id)
         self.demand[claim.only_at, claim.bundle] += sign * self._backorders.get(order_id, 0)
 

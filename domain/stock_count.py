@@ -22,10 +22,10 @@ from orderwright.domain.stock import (
     movements,
 )
 
-LARGE_LOSS = 20
-LARGE_GAIN = 100
+LARGE_LOSS = 20  # a loss of more units needs confirmation if it is also more than half of the stock
+LARGE_GAIN = 100  # a gain of this many units needs confirmation if the stock also grows by the factor below
 LARGE_GAIN_FACTOR = 10
-LARGE_FIRST_STOCK = 10_000
+LARGE_FIRST_STOCK = 10_000  # the count that needs confirmation if no stock was recorded
 _Correction = StockTransferred | StockAdjusted
 
 
@@ -52,7 +52,7 @@ class Comparison(Struct, frozen=True, kw_only=True):
             limit = max(self.recorded + LARGE_GAIN, self.recorded * LARGE_GAIN_FACTOR)
         if counted >= limit or is_large_loss(-self.difference, self.recorded):
             return f"the change from {self.recorded} to {counted} is unusually large"
-        if self.difference * self.since["adjusted"] > 0:
+        if self.difference * self.since["adjusted"] > 0:  # both are gains, or both are losses
             return f"an adjustment of {self.since['adjusted']:+} after the count may already cover this difference"
         return ""
 

@@ -60,7 +60,7 @@ class Transfer:
                 pass
 
     def unreceived(self) -> int:
-        """Return the units that no warehouse has received."""
+        """Return the units that no warehouse has received: in transit, or taken back by a cancellation."""
         taken_back = self.first.quantity - self.sent
         return self.outstanding + taken_back
 
@@ -69,14 +69,15 @@ class Transfer:
         origin = self.first.origin
         delivery = self.first.delivery
         is_returned = self.cancellation is not None and not self.cancellation.lost
-        if is_returned and warehouse == origin and not self.is_origin_reduced:
+        would_add_twice = is_returned and warehouse == origin and not self.is_origin_reduced
+        if would_add_twice:
             raise CommandRefused(
                 f"transfer {delivery} has already put its units back at {origin}; count the SKU there if its stock is "
                 "wrong",
                 field="delivery",
             )
         taken = 0 if is_returned else min(quantity, self.unreceived())
-        doubtful = set[str]()
+        doubtful = set[str]()  # the warehouses whose stock may now include units twice
         if self.found[warehouse]:
             doubtful.add(warehouse)
         if quantity > taken:

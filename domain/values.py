@@ -123,7 +123,7 @@ def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Un
 
 
 def spread(amount: int, weights: Sequence[int]) -> list[int]:
-    """Split the amount by weight using the largest remainder method. No deduction exceeds its weight."""
+    """Split the amount by weight, using the largest remainder method so that the parts add up to it exactly."""
     if not amount:
         return [0] * len(weights)
     total_weight = sum(weights)

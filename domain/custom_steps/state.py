@@ -22,6 +22,7 @@ class Run(Struct, frozen=True, kw_only=True):
     - `repeats`: another run follows the undo.
     - `undo_skipped`: the undo is not called again, but a call may still be in progress.
     - `reason`, `refusal`: why the call refused the order, and why a signal did. The latter is encrypted.
+    - `data`: the JSON that the call returned or that a signal reported.
     - `inputs`: the data that the steps at earlier points had when the run started, by name.
     """
 

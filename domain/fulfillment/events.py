@@ -1,8 +1,4 @@
-"""Events of the fulfillment aggregate.
-
-Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
-CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
-"""
+"""Events of the fulfillment aggregate. They are stored, so read the rules in `Event` before you change one."""
 
 from datetime import datetime
 from typing import Literal
@@ -386,7 +382,7 @@ class UnitsRenumbered(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
         return units
 
     def without(self, units: tuple[Units, ...]) -> "UnitsRenumbered":
-        """Return the moves that remain after those of `units`."""
+        """Return this event without the renumbering of `units`, which the caller has already applied."""
         before = []
         after = []
         for old, new in zip(self.before, self.after, strict=True):

@@ -139,8 +139,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
         left_with_label = self.sent_report is not None and self.sent_report.tracking == self.tracking
-        is_used = self.sent_anyway and self.sent and left_with_label
-        if self.label_refund or is_used:
+        was_used_despite_cancellation = self.sent_anyway and self.sent and left_with_label
+        if self.label_refund or was_used_despite_cancellation:
             return ""
         if self.stood_down and self.tracking:
             return self.tracking
@@ -168,7 +168,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     def shipped_units(self) -> tuple[Units, ...]:
         """Return all units that left in the parcel, whether or not the customer is charged for them."""
-        if self.accepted and self.sent:
+        if self.accepted and self.sent:  # the accepted `units` are among those sent, so a sum would count them twice
             return self.sent
         if self.handed_over:
             return add_units(self.units, self.sent)
@@ -273,7 +273,8 @@ def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillm
             return replace(parcel, voided=True)
         case events.LabelOutdated():
             details = replace(parcel.details, weight_g=0, size_cm=None) if parcel.details else None
-            return replace(parcel, outdated=bool(parcel.tracking and parcel.followed), details=details)
+            has_purchased_label = bool(parcel.tracking and parcel.followed)
+            return replace(parcel, outdated=has_purchased_label, details=details)
         case events.LabelRefundStarted(key=key, ordinal=ordinal, at=at):
             return replace(parcel, open="refund_label", open_key=key, open_since=at, label_refunds=ordinal)
         case events.LabelRefunded():
@@ -363,6 +364,7 @@ def _apply_restored(parcel: Fulfillment, event: events.UnitsRestored) -> Fulfill
 
 def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Fulfillment:
     """Move everything that is known about the units to their new lines."""
+    # Checks of a shortage or a removal name removed units, and checks of an addition name units in the parcel.
     causes = {"shortage", "removal"} if event.were_removed else {"addition"}
     checks = []
     remaining_moves = event  # several checks can question one line, and each unit moves only once

@@ -45,7 +45,7 @@ def select_units(order: Order, requested: Sequence[Units], handed_over: frozense
             stood_down.append(assignment.fulfillment_id)
         elif kept != assignment.units:
             reduced.append(replace(assignment, units=kept))
-    limits = by_line(still_to_plan)
+    limits = by_line(still_to_plan)  # a backorder shrinks to the units of its line that still need an allocation
     backorders = []
     for backorder in order.backorders:
         if limit := limits[backorder.units.line]:

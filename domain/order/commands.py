@@ -100,8 +100,8 @@ class RecordRisk(OrderCommand, frozen=True, kw_only=True):
         if order.risk is not None:
             return []
         assessed = events.RiskAssessed(decision=self.decision, score=self.score, reasons=self.reasons, at=self.at)
-        changed_with_parcels = order.changes and order.assignments
-        has_units_to_stop = order.to_plan() or changed_with_parcels
+        is_reassessment = order.changes > 0  # after an address change or an edit; it can stop existing parcels too
+        has_units_to_stop = order.to_plan() or (is_reassessment and order.assignments)
         if self.decision == "approve" or order.is_ending() or not has_units_to_stop:
             return [assessed]
         note = ", ".join(self.reasons)
@@ -110,10 +110,8 @@ class RecordRisk(OrderCommand, frozen=True, kw_only=True):
             if reason in order.holds:
                 return [assessed]
             return [assessed, events.HoldPlaced(reason=reason, note=note, by="risk", at=self.at)]
-        return [
-            assessed,
-            events.CancellationRequested(reason=events.CancelReason.FRAUD, note=note, by="risk", at=self.at),
-        ]
+        cancellation = events.CancellationRequested(reason=events.CancelReason.FRAUD, note=note, by="risk", at=self.at)
+        return [assessed, cancellation]
 
 
 class PlanFulfillment(OrderCommand, frozen=True, kw_only=True):
@@ -180,7 +178,7 @@ class ExtendAssignment(OrderCommand, frozen=True, kw_only=True):
     at: datetime
 
     def decide(self, order: Order) -> Events:
-        """End the other plans for the units in the same sequence as a partial cancellation does."""
+        """Take the units from the cancelled ones if `was_cancelled`, or else where a partial cancellation would."""
         units = self.added.units
         if self.was_cancelled:
             cancelled = common_units(units, order.cancelled)
@@ -263,7 +261,7 @@ class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
 
 
 class ChangePaymentToken(OrderCommand, frozen=True, kw_only=True):
-    """Replace the payment method and release any `AWAITING_PAYMENT` hold. A closed order must be `unpaid`."""
+    """Replace the payment method and release any `AWAITING_PAYMENT` hold. `unpaid` allows it on a closed order."""
 
     token: str
     by: str
@@ -340,7 +338,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
             return []
         if open_units(order, self.handed_over):
             return [events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at)]
-        if order.cancellations:
+        if order.cancellations:  # only shipped units remain, so this repeats an earlier cancellation
             return []
         if order.closed:
             raise CommandRefused(_TOO_LATE)

@@ -81,6 +81,7 @@ def changed_lines(
         line = lines[swap.line]
         kept = line.quantity - cancelled[line.number] - removed[line.number]
         still_unshipped = unshipped[line.number] - removed[line.number]
+        # If none is unshipped, name units anyway, so that the edit is refused instead of swapping nothing.
         default_quantity = still_unshipped if still_unshipped > 0 else max(kept, 1)
         quantity = swap.quantity or default_quantity
         swapped = replace(_swapped(line, swap, kept, quantity), number=number, edit=edit)
@@ -118,7 +119,7 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine
     if swap.sku == line.sku and swap.amount is None:
         raise CommandRefused(f"line {line.number} already has this SKU", field="swap")
 
-    def part(total: int) -> int:
+    def part(total: int) -> int:  # the value of the kept units before the swap, less their value after it
         return total * kept // line.quantity - total * (kept - quantity) // line.quantity
 
     swapped = replace(
@@ -154,7 +155,7 @@ def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) 
 
 
 def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: datetime) -> OrderEdited:
-    """Return the event for a possible edit, which removes units as a cancellation does. The caller may keep some."""
+    """Return the event for an edit that `is_possible`. It takes its units from where a cancellation would."""
     placed = order.placed
     assert placed is not None  # noqa: S101 - it has an edit
     selection = select_units(order, edit.units, handed_over)
@@ -178,7 +179,10 @@ def apply(order: Order, edit: EditRequested, handed_over: frozenset[str], at: da
 
 
 def origins(placed: OrderPlaced) -> dict[int, int]:
-    """Map each line to the line that it stands for after all swaps. Lines with one origin share a personalization."""
+    """Map each line number to its origin. Lines with one origin share a personalization.
+
+    A component has the origin of its bundle, and a swap that of the line it replaces. Other lines are their own origin.
+    """
     lines = placed.lines_by_number()
     ordered = {number: lines.get(line.bundle, line) for number, line in lines.items()}
     return {number: line.replaces or line.number for number, line in ordered.items()}
@@ -187,7 +191,7 @@ def origins(placed: OrderPlaced) -> dict[int, int]:
 def pair_by_sku(
     origin: Mapping[int, int], old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
 ) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
-    """Return the `old` and the `new` units that have the same SKU, in pairs. Lines with one origin are paired first."""
+    """Pair `old` and `new` units of the same SKU: those with one origin first, and others only if `across_origins`."""
     unpaired_old = by_line(old)
     unpaired_new = by_line(new)
     candidates = [(first, second) for first in old for second in new if first.sku == second.sku]

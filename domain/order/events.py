@@ -1,8 +1,4 @@
-"""Events of the order aggregate.
-
-Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
-CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
-"""
+"""Events of the order aggregate. They are stored, so read the rules in `Event` before you change one."""
 
 from datetime import datetime
 from enum import StrEnum
@@ -172,7 +168,8 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     def customs_values(self) -> dict[int, int]:
         """Return each line's price after discounts and before tax, by line number.
 
-        A free line, such as a replacement, is worth its discounts.
+        The order's discount is spread over the submitted lines by price. A line that an edit appended has a part of it
+        only if a swap kept its `share`. A free line, such as a replacement, is worth its price before discounts.
         """
         subtotal = sum([line.amount - line.share for line in self.lines if not line.edit]) if self.discount else 0
         values = {}

@@ -31,7 +31,7 @@ class Hold(Struct, frozen=True, kw_only=True):
 
     @property
     def is_named(self) -> bool:
-        """Whether the holder chose the name."""
+        """Whether the holder chose the name. Any other name starts with the reason, which is in uppercase."""
         return self.name[0].islower()
 
 
@@ -63,7 +63,7 @@ class Order(Struct, frozen=True, kw_only=True):
     all_holds: tuple[Hold, ...] = ()  # also those that have ended
 
     # Stock allocation
-    plans: int = 0
+    plans: int = 0  # the number of `FulfillmentPlanned` events
     planned_at: datetime | None = None  # None if an allocation is due now, as for a new order or after a hold
     first_planned_at: datetime | None = None  # determines the order's age in the backorder queues
     short_since: datetime | None = None  # since when the order has continuously had backordered units
@@ -193,7 +193,7 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
             kept = _reduce_assignments(order.assignments, event)
             if event.excludes:
                 order = _exclude(order, event)
-            if event.waits_at or not event.excludes:
+            if event.waits_at or not event.excludes:  # the units cannot wait at a warehouse that is now excluded
                 order = _keep_places(order, event)
             return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
         case events.AssignmentExtended():
@@ -257,16 +257,16 @@ def _apply_hold(order: Order, event: events.HoldPlaced) -> Order:
 
 
 def _apply_cancellation(order: Order, event: events.LinesCancelled) -> Order:
-    lines = order.cancelled_lines
+    partial_cancellations = order.cancelled_lines
     if order.cancelling_units:
-        lines = {**lines, order.cancellations + 1: event.units}
+        partial_cancellations = {**partial_cancellations, order.cancellations + 1: event.units}
     return replace(
         _end_plans(order, event),
         cancelling=None,
         cancelling_units=(),
         cancel_reasons=(*order.cancel_reasons, event.reason),
         cancelled=order.cancelled + event.units,
-        cancelled_lines=lines,
+        cancelled_lines=partial_cancellations,
     )
 
 
@@ -277,6 +277,7 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
         return order
     settled = (*placed.settled, event.settled) if event.settled else placed.settled
     adds_after_allocation = bool(event.lines and order.plans)
+    must_wait_for_added = adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE
     increase = event.total.amount - placed.total.amount
     order = _end_plans(order, event)
     order = _end_edit(order, status="applied", increase=increase, applied_at=event.at)
@@ -295,8 +296,7 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
         risk=None,
         planned_at=None if event.lines else order.planned_at,
         awaits_added_units=order.awaits_added_units or adds_after_allocation,
-        delays_parcels=order.delays_parcels
-        or (adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE),
+        delays_parcels=order.delays_parcels or must_wait_for_added,
     )
 
 

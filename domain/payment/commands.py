@@ -8,6 +8,7 @@ duplicate and is ignored. The captured amount never exceeds the authorized amoun
 
 from collections.abc import Sequence
 from datetime import datetime
+from typing import Literal
 
 from msgspec import Struct
 from msgspec.structs import asdict
@@ -95,11 +96,8 @@ class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):
         operation = pending_operation(payment, "authorize")
         if operation is None:
             return []
-        return [
-            events.AuthorizationDeclined(
-                key=operation.key, code=self.code, kind="hard" if self.hard else "soft", at=self.at
-            )
-        ]
+        kind: Literal["hard", "soft"] = "hard" if self.hard else "soft"
+        return [events.AuthorizationDeclined(key=operation.key, code=self.code, kind=kind, at=self.at)]
 
 
 class RecordExpiring(PaymentCommand, frozen=True, kw_only=True):
@@ -116,7 +114,7 @@ class RecordExpiring(PaymentCommand, frozen=True, kw_only=True):
 class AskAgain(PaymentCommand, frozen=True, kw_only=True):
     """Request a new authorization for shipped goods whose payment could not be captured.
 
-    With `always`, the request is recorded even if no capture failed or an earlier request was declined.
+    Without `always`, it is refused if no payment has failed, and does nothing if the authorization has already lapsed.
     """
 
     at: datetime
@@ -258,7 +256,7 @@ class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
 
 
 class StartVoid(PaymentCommand, frozen=True, kw_only=True):
-    """Record that the remainder of the authorization is about to be voided."""
+    """Record that the authorization's remainder or, without one, an unused checkout payment is about to be voided."""
 
     order_id: str
     at: datetime
@@ -284,7 +282,7 @@ class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
         operation = pending_operation(payment, "void")
         if operation is None:
             return []
-        authorized = operation.amount or payment.authorized
+        authorized = operation.amount or payment.authorized  # only the void of an unused payment has its own amount
         currency = authorized.currency if authorized else ""
         amount = Money(amount=payment.remainder(), currency=currency)
         return [events.Voided(key=operation.key, reference=self.reference, amount=amount, at=self.at)]

@@ -73,7 +73,7 @@ def captures_and_voids(
     remainder = payment.remainder() if is_current_authorization else 0
     if extra:
         yield events.CapturedExternally(
-            capture_id=f"{order_id}+e{len(payment.external_captures) + 1}+0",
+            capture_id=f"{order_id}+e{len(payment.external_captures) + 1}+0",  # a fulfillment ID of no parcel
             payment=state.reference,
             amount=Money(amount=extra, currency=currency),
             from_authorization=min(extra, remainder),
@@ -90,7 +90,10 @@ def captures_and_voids(
 
 
 def _refund(payment: Payment, reference: str, refund: RefundState, now: datetime) -> Iterator[events.PaymentEvent]:
-    """Yield the changes of one refund at the provider. It is either a share of an approved refund or external."""
+    """Yield the changes of one refund on the authorization `reference`: a share of an approved refund, or external.
+
+    A pending share that has failed is recorded as refunded and then as bounced.
+    """
     for number, parcel, share in payment.shares():
         if share.reference != refund.reference:
             continue

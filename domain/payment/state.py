@@ -35,7 +35,7 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
     started_at: datetime
     amount: Money | None = None
     fulfillment_id: str | None = None
-    token: str = ""
+    token: str = ""  # the payment method to authorize, or the unused checkout payment to void
     last: bool = False
     along: tuple[events.ParcelShare, ...] = ()
     unknown: bool = False
@@ -80,7 +80,7 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
     amount: Money
     ordinal: int
     state: Literal["owed", "pending", "refunded", "refused", "bounced", "elsewhere", "withdrawn"] = "owed"
-    tries: int = 0
+    tries: int = 0  # the number of requests under this ordinal; each has its own idempotency key
     reference: str = ""
     code: str = ""
 
@@ -107,9 +107,9 @@ class Refund(Struct, frozen=True, kw_only=True):
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
     shipping: int = 0
-    automatic: bool = False
+    automatic: bool = False  # a worker approved it, for goods that were not sent
     approved_at: datetime | None = None
-    precedes_captures: bool = False
+    precedes_captures: bool = False  # it was approved before the first capture for a parcel
     request_digest: str = ""
     paid_externally: int = 0
     failed_externally: int = 0
@@ -286,10 +286,10 @@ class Payment(Struct, frozen=True, kw_only=True):
         for number, parcel, share in self.shares():
             if share.state in states and share.amount.currency == currency:
                 owed[number, parcel] = share.amount.amount
-        of_disputes = {dispute.refund for dispute in self.disputes_with_failed_refund()}  # these count as paid
-        payouts = []
+        counted_as_paid = {dispute.refund for dispute in self.disputes_with_failed_refund()}
+        payouts = []  # each amount, with the shares that it may have replaced
         for reference, refund in self.external_refunds.items():
-            is_unpaid = refund.failed and reference not in of_disputes
+            is_unpaid = refund.failed and reference not in counted_as_paid
             if is_unpaid == failed:
                 shares = [(number, parcel) for number, parcel in owed if number in refund.unsent]
                 payouts.append((refund.amount, shares))
@@ -297,7 +297,7 @@ class Payment(Struct, frozen=True, kw_only=True):
             lost = [dispute for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
             payouts += [(dispute.amount, sorted(dispute.unsettled & owed.keys())) for dispute in lost]
         replaced = Counter[int]()
-        for amount, shares in payouts:  # each payout covers the shares that it may have replaced, oldest first
+        for amount, shares in payouts:  # each payout covers its oldest shares first
             left = amount.amount if amount.currency == currency else 0
             for number, parcel in shares:
                 part = min(left, owed[number, parcel])
@@ -366,7 +366,7 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return what each capture can still refund, after the external refunds on its authorization.
 
         An external refund uses up a prepayment's remainder first, then its own capture if that is known, and then the
-        other captures in order.
+        other captures in order. An empty `currency` selects the captures in all currencies.
         """
         prepaid = Counter({self.reference or "": self.prepaid_remainder()})
         to_deduct = self._external_refunds_by_payment() - prepaid
@@ -377,6 +377,7 @@ class Payment(Struct, frozen=True, kw_only=True):
             if currency in {"", captured.currency}:
                 refundable[capture_id] = self.refundable(capture_id)
         paid = [refund for refund in self.external_refunds.values() if not refund.failed]
+        # Each entry is a capture and the most to deduct from it in that step.
         limits = [(refund.capture, refund.amount.amount) for refund in paid if refund.capture in refundable]
         limits.extend(refundable.items())
         for capture_id, limit in limits:
@@ -473,10 +474,8 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
         # Voids
         case events.VoidStarted():
             return _apply_void_started(payment, event)
-        case events.Voided() | events.VoidFailed() if (
-            payment.open and payment.open.token
-        ):  # the void of an unused payment
-            return replace(payment, open=None)
+        case events.Voided() | events.VoidFailed() if payment.open and payment.open.token:
+            return replace(payment, open=None)  # it concerned an unused checkout payment, not the authorization
         case events.Voided():
             return replace(payment, open=None, voided=_sum(payment.voided, event.amount))
         case events.VoidFailed():
@@ -488,7 +487,7 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
         case events.RefundStarted():
             return _apply_refund_started(payment, event)
         case events.RefundPending(number=number, fulfillment_id=parcel):
-            payment = replace(payment, open=None, synced_at=event.at)
+            payment = replace(payment, open=None, synced_at=event.at)  # the next check of the refund is timed from this
             return _with_share(payment, number, parcel, state="pending", reference=event.reference, code="")
         case events.Refunded(number=number, fulfillment_id=parcel):
             was_pending = payment.refunds[number].shares[parcel].state == "pending"
@@ -634,7 +633,7 @@ def _apply_void_started(payment: Payment, event: events.VoidStarted) -> Payment:
 
 
 def _apply_refund_promised(payment: Payment, event: events.RefundPromised) -> Payment:
-    """Add a refund, and give each of its shares the next job ordinal. `automatic` means that a worker approved it."""
+    """Add a refund, and give each of its shares the next job ordinal."""
     first = payment.refund_runs + 1
     shares = {
         share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)

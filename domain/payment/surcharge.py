@@ -94,7 +94,8 @@ def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # no
     match event:
         case events.CaptureStarted() | events.VoidStarted():
             operation: Operation = "void" if isinstance(event, events.VoidStarted) else "capture"
-            return replace(surcharge, open=operation, open_key=event.key, open_since=event.at, calls=ended.calls + 1)
+            calls = surcharge.calls + 1
+            return replace(surcharge, open=operation, open_key=event.key, open_since=event.at, calls=calls)
         case events.Authorized():
             status: Literal["captured", "authorized"] = "captured" if event.taken else "authorized"
             return replace(ended, status=status, reference=event.reference, amount=event.amount)

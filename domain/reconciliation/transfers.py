@@ -20,7 +20,7 @@ class _Totals:
     """One SKU of a transfer. `surplus` units were received under its ID without being taken from it.
 
     `unreceived` is what the origin sent and nobody received, and must equal what the destinations have `in_transit`.
-    A count at the origin after `booked_at` shows how many units have really left.
+    `booked_at` is when the units left or were last booked back at the origin. `changed_at` is the latest event's time.
     """
 
     origin: str
@@ -35,7 +35,11 @@ class _Totals:
         return not self.surplus and not self.unreceived and not self.in_transit.total()
 
     def problem(self, counted_at: datetime | None) -> tuple[str, str] | None:
-        """Return the kind and the description of a difference, given the time of the origin's latest count."""
+        """Return the kind and the description of a difference, given the time of the origin's latest count.
+
+        A count corrects what the origin has booked wrongly. It therefore excuses a surplus if it follows `booked_at`,
+        and a wrong total if it follows the whole transfer. It excuses neither while units are in transit.
+        """
         in_transit = self.in_transit.total()
         is_counted_since_booking = counted_at is not None and counted_at >= self.booked_at
         is_counted_since_end = counted_at is not None and counted_at >= self.changed_at and not in_transit

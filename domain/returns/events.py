@@ -1,8 +1,4 @@
-"""Events of the returns aggregate.
-
-Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
-CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
-"""
+"""Events of the returns aggregate. They are stored, so read the rules in `Event` before you change one."""
 
 from datetime import datetime
 from enum import StrEnum
