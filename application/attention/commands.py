@@ -40,8 +40,9 @@ class DismissItem(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
             return ()
-        backordered = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
-        item = _find(backordered or order_items(view), self.item, "open item with the key")
+        # `order_items` has no items for unknown SKUs, because they depend on the stock.
+        unknown_skus = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
+        item = _find(unknown_skus or order_items(view), self.item, "open item with the key")
         if not item.dismissible:
             raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)
@@ -74,7 +75,7 @@ class SettleMoneyOwed(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         item = self._owed(view)
         note = context.encrypt(view, self.note)
-        if isinstance(item.debt, int):
+        if isinstance(item.debt, int):  # the number of a failed refund
             paid = SettleRefund(number=item.debt, how="elsewhere", by=context.actor, note=note, at=context.now)
             return on_payment(view, paid)
         if item.debt is None or item.amount is None:

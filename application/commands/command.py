@@ -133,7 +133,8 @@ class OrderCommand(ABC):
 
     def audit_type(self, change: Transition, /) -> str:
         """Return the type of the event that represents an applied command in the audit log, or "" to omit it."""
-        return next((kind for kind in self.records if change.find(kind)), type(change.events[0][1])).__name__
+        _, first_event = change.events[0]
+        return next((kind for kind in self.records if change.find(kind)), type(first_event)).__name__
 
     def effect(self, _change: Transition, /) -> Effect:
         """Describe the money and units that an applied command affects."""
@@ -169,5 +170,8 @@ def as_units(view: OrderView, lines: Lines | None) -> tuple[Units, ...]:
 
 
 def require_bundles(view: OrderView, lines: Lines | None, limit: Counter[int], state: str) -> None:
-    """Refuse too many bundles. The rules would name a component's line instead of the one that the caller gave."""
+    """Refuse more bundles than `limit` has, which the error describes as `state`, such as "in the parcel".
+
+    The domain's rules would refuse them too, but would name a component's line instead of the caller's.
+    """
     require_within(view.placed.bundles, dict(lines or ()).items(), limit, state)

@@ -4,7 +4,7 @@ The handler checks the idempotency key, applies the business rules, stores the n
 notifies the workers.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -14,22 +14,10 @@ from uuid import uuid4
 from msgspec import structs
 
 from orderwright.application.bundles.stock import refuse_bundle_stock
-from orderwright.application.commands.command import (
-    Command,
-    CommandContext,
-    OrderCommand,
-    Transition,
-)
+from orderwright.application.commands.command import Command, CommandContext, OrderCommand, Transition
 from orderwright.application.commands.event_writer import append, requests_for
 from orderwright.application.commands.key_spellings import stored_spellings
-from orderwright.application.commands.result import (
-    CommandResult,
-    Effect,
-    KeyConflict,
-    Status,
-    TooLate,
-    require_effect,
-)
+from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, TooLate, require_effect
 from orderwright.application.commands.stock_handler import StockHandler, stock_changes
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
@@ -134,11 +122,12 @@ class CommandHandler:
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
-            own = command.stock_streams(view).union(*map(backordered_stock, [view, *linked.values()]))
-            everywhere = at_all_warehouses(own, self.warehouses)
-            # Few changes free units, so only those read the other warehouses, where orders may wait for them.
+            own_streams = command.stock_streams(view).union(*map(backordered_stock, [view, *linked.values()]))
+            everywhere = at_all_warehouses(own_streams, self.warehouses)
+            # Orders at other warehouses may wait for units that a command frees. Few commands free any, so first try
+            # without reading those warehouses.
             with suppress(_MoreStockNeeded):
-                streams = everywhere if command.adds_stock else own
+                streams = everywhere if command.adds_stock else own_streams
                 return self._change_order(command, view, context, meta, expect, streams)
             return self._change_order(command, view, context, meta, expect, everywhere)
         except TooLate as refusal:
@@ -160,12 +149,12 @@ class CommandHandler:
         context: CommandContext,
         meta: Meta,
         expect: Effect | None,
-        own: set[str],
+        stock_streams: set[str],
     ) -> CommandResult:
-        """Decide and append, in a transaction that locks any linked orders and the stock streams in `own`."""
+        """Decide and append, in a transaction that locks any linked orders and `stock_streams`."""
         target: TransactionalStore | StockTransaction = self.store
-        read = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
-        streams = sorted(own.union(read))
+        new_sku_streams = self._streams_of(command.new_skus(view), context) if command.reads_new_stock else []
+        streams = sorted(stock_streams.union(new_sku_streams))
         with ExitStack() as stack:
             if streams or context.linked:
                 cache = self._read_stock(streams, dry_run=context.dry_run)
@@ -178,12 +167,13 @@ class CommandHandler:
             for order in (view, *context.linked.values()):
                 changes += update_reservations(order, after(order, changes), context)
             change = Transition.of(view, changes)
-            if own and command.adds_stock:
+            if stock_streams and command.adds_stock:
                 refuse_bundle_stock(target.bundles, context.stock, streams, change.events)
             waits_elsewhere = not backordered_stock(change.after).issubset(streams)
-            if (waits_elsewhere or context.stock.has_freed_units()) and own != at_all_warehouses(own, self.warehouses):
+            affects_other_warehouses = waits_elsewhere or context.stock.has_freed_units()
+            if affects_other_warehouses and stock_streams != at_all_warehouses(stock_streams, self.warehouses):
                 raise _MoreStockNeeded
-            waiting = context.stock.newly_fillable_orders(0)
+            waiting = context.stock.newly_fillable_orders(mark=0)  # since the stock was read
             result = _order_result(command, change, waiting, context)
             require_effect(result.effect, expect)
             if context.dry_run or not change.events:
@@ -245,12 +235,12 @@ def _order_result(
         other_orders = tuple(sorted(map(decode_id, replanned)))
         effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
     stored = [event for _, event in change.events]
-    if not stored:
+    if not stored:  # nothing changed, so the notice compares the request with what earlier commands stored
         stored = [event for kind in command.records for event in context.recorded(kind)]
     return CommandResult(
         status=status,
         effect=effect,
-        events=_names(change.events),
+        events=tuple(type(event).__name__ for _, event in change.events),
         awaited=_awaited(change.after),
         notice="" if status is Status.TOO_LATE else _notice(command, change.after, stored, context),
     )
@@ -271,10 +261,6 @@ def _awaited(view: OrderView) -> tuple[str, ...]:
     return processes.awaited(view) if view.order.cancelling else ()
 
 
-def _names(events: Iterable[tuple[str, Any]]) -> tuple[str, ...]:
-    return tuple(type(event).__name__ for _, event in events)
-
-
 def command_id(command: OrderCommand, key: str) -> str:
     """Scope a key to the operation and to the order. Without a key the ID is random."""
     if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
@@ -285,11 +271,8 @@ def command_id(command: OrderCommand, key: str) -> str:
 def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEvent]) -> Transition | None:
     """Return what this operation did under this key, given all events of the order.
 
-    Requests are compared with events because a stored request hash would be derived from personal data and would remain
-    after a GDPR erasure. Comparing events also works for keys that earlier releases stored.
-
-    The caller's key is stored in the metadata of the events that a command produces. The handler compares those events
-    with a new request that has the same key.
+    The key is in the metadata of a command's events, and the handler compares a repeated request with those events. A
+    stored hash of the request would be derived from personal data and would remain after a GDPR erasure.
     """
     if not key:
         return None

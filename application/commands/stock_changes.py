@@ -55,7 +55,7 @@ class StockAddition:
     delay: timedelta
 
     def book(self, cache: StockCache, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
-        """Lock the stock and append one request per plan, or none after any error. No plan takes units from orders."""
+        """Lock the stock and append one request per plan. Nothing is appended after an error, also one from `check`."""
         changed = {stream for plan, _ in self.plans for stream, _ in plan.changes}
         streams = at_all_warehouses(changed, self.warehouses)
         cache.read([stream for stream in streams if stream not in cache])
@@ -81,7 +81,7 @@ class StockAddition:
         for plan, meta in self.plans:
             before = {stream: book[stream] for stream, _ in plan.changes}
             expected = {stream: book.version(stream) for stream in before}
-            events = self._apply(plan, book)
+            events = self._apply_naming_sku(plan, book)
             if not events:
                 continue
             requests.append(AppendRequest(lock=events[0][0], expected=expected, events=events, meta=meta))
@@ -93,7 +93,8 @@ class StockAddition:
             requests[-1] = replace(requests[-1], due_now=orders)
         return Booking(requests, orders, [plan.notice for plan, _ in self.plans], incoming)
 
-    def _apply(self, plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
+    def _apply_naming_sku(self, plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
+        """Apply a plan. If it is one of several, a refusal says which SKU and warehouse it concerns."""
         try:
             return _apply(plan, book)
         except CommandRefused as error:
@@ -216,7 +217,8 @@ class StockLoss:
         skus = {sku}
         for name, quantity in plan.lost.items():
             order_id, number = split_fulfillment_id(name)
-            skus |= {units.sku for units in losses.units_to_remove(self._views[order_id], number, sku, quantity)[1]}
+            _, rest_of_bundles = losses.units_to_remove(self._views[order_id], number, sku, quantity)
+            skus |= {units.sku for units in rest_of_bundles}
         return sorted(stock_stream(warehouse, name) for name in skus)
 
     def _progress(self, parcels: Sequence[str]) -> dict[str, losses.Progress]:
@@ -233,7 +235,8 @@ class StockLoss:
         requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
         events = _apply(self._stock_plan, book)
-        waiting = book.newly_fillable_orders(0) if len(self._streams(plan)) > 1 else ()  # for the released components
+        releases_components = len(self._streams(plan)) > 1  # those of incomplete bundles, which other orders can use
+        waiting = book.newly_fillable_orders(mark=0) if releases_components else ()
         stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]
 

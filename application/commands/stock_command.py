@@ -35,7 +35,7 @@ class StockContext(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StockPlan:
-    """The changes that one command makes, each with its stream. The last change of its own stream identifies it."""
+    """One command's changes, each with its stream. A repeat is compared with the last event of the command's stream."""
 
     changes: Sequence[tuple[str, stocks.StockCommand]] = ()
     notice: str = ""
@@ -49,8 +49,8 @@ class StockPlan:
 class StockCommand(ABC):
     """A request to change the stock of one SKU at one warehouse. Invalid input raises `CommandRefused`."""
 
-    operation: ClassVar[str]
-    records: ClassVar[type[Any]]
+    operation: ClassVar[str]  # scopes idempotency keys; it is stored, so it must never change
+    records: ClassVar[type[Any]]  # the event type that represents the command in the audit log and in `conflict`
     explanations: ClassVar[tuple[str, ...]] = ()
     """The fields in which a repeat may differ. Its result says that the first values are kept."""
     delays_allocation: ClassVar[bool] = False

@@ -64,7 +64,7 @@ class StockHandler:
         """Return the event that each command has already recorded under the key, or None."""
         events: list[Any] = [None] * len(parts)
         for spelling in stored_spellings(self.key):
-            if spelling or parts[0].idempotency_key(""):
+            if spelling or parts[0].idempotency_key(""):  # the caller gave a key, or the command has its own
                 ids = [(part.stream(), _command_id(part, spelling)) for part in parts]
                 found = self.store.stock.booked(ids)
                 events = [found.get(name, event) for (_, name), event in zip(ids, events, strict=True)]

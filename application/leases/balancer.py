@@ -57,7 +57,7 @@ class PartitionBalancer:
         self._members: Sequence[int] = ()
         self._held: dict[str, Lease] = {}
         self._free_since: dict[str, float] = {}
-        self._taken_over: dict[str, float] = {}
+        self._taken_over: dict[str, float] = {}  # partitions held beyond the quota, each with the time when that ends
         self._on_standby = False
 
     def held(self) -> Mapping[str, Grant]:
@@ -115,7 +115,7 @@ class PartitionBalancer:
         if self._member_lease is None or self._member_lease.has_ended():
             self._member_number, self._member_lease = self._join(prefix, numbers)
         members = sorted(numbers | {self._member_number})
-        if members != self._members:
+        if members != self._members:  # the quotas change, so partitions that were taken over count toward them again
             self._members = members
             self._taken_over = {}
         return members.index(self._member_number)
@@ -172,7 +172,7 @@ class RebalancePlan:
 
 
 def quota(names: int, members: int, rank: int) -> int:
-    """Return how many partitions the member with this zero-based rank should own."""
+    """Return how many of `names` partitions the member with this zero-based rank owns. Low ranks get the remainder."""
     return names // members + (rank < names % members)
 
 
@@ -184,9 +184,8 @@ def plan_rebalance(
     A partition is named `PROJECTION` or `PROJECTION/NUMBER`. Partitions with the same number cover the same events, so
     they go to one process where possible, which then reads those events only once.
 
-    Each process computes its own quota of partitions, without communicating with the others. A process that owns more
-    than its quota releases the extra partitions. A process that owns less than its quota takes unowned partitions. Only
-    a few partitions change owner when a process starts or stops.
+    Each process computes its own quota, without communicating with the others, and releases or takes only the
+    difference. Few partitions therefore change owner when a process starts or stops.
     """
     owned = held & set(names)
     target = quota(len(names), members, rank)

@@ -123,8 +123,8 @@ class LeaseManager:
         self._clock = clock
         self._lock = threading.RLock()
         self._owner: LeaseOwner | None = None
-        self._held: dict[int, Lease] = {}
-        self._lost: list[tuple[float, Lease]] = []
+        self._held: dict[int, Lease] = {}  # by epoch
+        self._lost: list[tuple[float, Lease]] = []  # leases still to release in the table, each with the earliest time
         self._renewed_at = float("-inf")
         self._failures = 0
         self._stop = threading.Event()

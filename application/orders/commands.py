@@ -6,13 +6,7 @@ from datetime import datetime, timedelta
 
 import msgspec
 
-from orderwright.application.commands.command import (
-    CommandContext,
-    OrderCommand,
-    Transition,
-    as_units,
-    with_skus,
-)
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, as_units, with_skus
 from orderwright.application.commands.result import Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, one_of
 from orderwright.application.payments import money_effects
@@ -91,6 +85,7 @@ class CancelOrder(OrderCommand):
         view = change.before
         units = self._requested(view)
         pending = by_line(view.order.cancelling_units)
+        # Staff must repay what was paid outside the gateway, such as by gift card, and now pays for no goods.
         owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
         if view.process.shop.is_unpaid():
             owed = 0
@@ -164,13 +159,14 @@ class HoldOrder(OrderCommand):
                 f"then release the hold {same.name}",
                 field="until",
             )
+        new_name = self.name or generated_name(view.order, self.reason)
         hold = orders.PlaceHold(
             reason=self.reason,
             note=context.encrypt(view, self.note),
             by=context.actor,
             at=context.now,
             until=self.until,
-            name=same.name if same else self.name or generated_name(view.order, self.reason),
+            name=same.name if same else new_name,
         )
         return on_order(view, hold)
 
@@ -180,7 +176,7 @@ class HoldOrder(OrderCommand):
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         hold = earlier.after.order.all_holds[-1]
-        note = context.decrypt(hold.note)
+        note = context.decrypt(hold.note)  # None after an erasure; it then counts as the same note
         return self._describes(hold, self.note if note is None else note) and self._has_deadline_of(hold, context)
 
     def _describes(self, hold: orders.Hold, note: str | None) -> bool:

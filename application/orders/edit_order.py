@@ -108,7 +108,8 @@ class EditOrder(OrderCommand):
             raise TooLate(f"line {shipped[0].line} {'was delivered as a download' if is_download else 'has shipped'}")
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
-        edit = structs.replace(edit, due=edits.amount_due(view, structs.replace(edit, paid_by="")))
+        without_payment = structs.replace(edit, paid_by="")  # the amount due must not depend on how it is paid
+        edit = structs.replace(edit, due=edits.amount_due(view, without_payment))
         edit = structs.replace(edit, out_of_stock=edit_goods.preview(view, edit, context).out_of_stock)
         _require_shippable(view, edit)
         self._require_payment(view, edit, context)
@@ -120,10 +121,10 @@ class EditOrder(OrderCommand):
         [edit] = change.find(EditRequested)
         applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
         edited = edits.as_edited(view, edit, edit.at)
-        before = value_remaining(view).amount
-        value = value_remaining(edited).amount
-        refunded_earlier = to_refund(view, before) if view.order.cancelled or view.order.edits else 0
-        refunded = money_or_none(view, to_refund(view, value) - refunded_earlier)
+        value_before = value_remaining(view).amount
+        value_after = value_remaining(edited).amount
+        refunded_earlier = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
+        refunded = money_or_none(view, to_refund(view, value_after) - refunded_earlier)
         owed = non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)
         return Effect(
             units=with_skus(view, by_line(edit.units)),
@@ -140,7 +141,7 @@ class EditOrder(OrderCommand):
             total=applied.total,
             surcharge=money_or_none(view, edit.due if edit.token else 0),
             settled=money_or_none(view, edit.due if edit.paid_by else 0),
-            released=money_or_none(view, to_release(view, value) - to_release(view, before)),
+            released=money_or_none(view, to_release(view, value_after) - to_release(view, value_before)),
             refunded=refunded,
             refund_condition="after the rest has shipped" if refunded else "",
             owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
@@ -184,7 +185,7 @@ class EditOrder(OrderCommand):
             raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
 
     def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
-        """Return the recipes as ordered of the lines that keep their SKU. That of an ordinary line is empty."""
+        """Return, by SKU, the recipe stored in the order for each swap to the same SKU. It is empty for no bundle."""
         placed = view.placed
         lines = placed.lines_by_number()
         recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
@@ -266,14 +267,18 @@ def _stocked(skus: set[str], context: CommandContext) -> set[str]:
     def is_known(sku: str, warehouse: str) -> bool:
         return sku in context.policy.setup_of(warehouse).skus or context.stock.version(stock_stream(warehouse, sku)) > 0
 
-    parts = {sku: [sku, *(part.sku for part in context.recipes.get(sku, ()))] for sku in skus}
-    return {sku for sku in skus if any(is_known(part, w.id) for part in parts[sku] for w in context.warehouses)}
+    stocked = set()
+    for sku in skus:
+        candidates = [sku, *(part.sku for part in context.recipes.get(sku, ()))]
+        if any(is_known(name, warehouse.id) for name in candidates for warehouse in context.warehouses):
+            stocked.add(sku)
+    return stocked
 
 
 def _require_shippable(view: OrderView, edit: EditRequested) -> None:
     """Refuse added goods that the shipping policy would cancel at once, or that a custom step could not cover."""
-    is_cancelling = view.placed.policy is ShippingPolicy.CANCEL_REMAINDER and not release_date(view)
-    if is_cancelling and edit.out_of_stock:
+    cancels_missing_units = view.placed.policy is ShippingPolicy.CANCEL_REMAINDER
+    if cancels_missing_units and edit.out_of_stock and not release_date(view):  # a preorder needs its stock only later
         raise CommandRefused(
             f"{format_units(edit.out_of_stock)} is out of stock, and the order's shipping policy would cancel it; "
             "receive the stock first, or choose other goods"

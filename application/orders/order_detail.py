@@ -59,7 +59,7 @@ class OrderDetail:
     view: OrderView
     lines: Sequence[OrderLine]
     events: Sequence[OrderEvent]
-    runs: Sequence[JobRow]
+    runs: Sequence[JobRow]  # the order's jobs
     unpaid: Sequence[int]
     stall: Stall | None
     status: order_status.BlockingReason
@@ -150,23 +150,26 @@ class OrderDetailQuery:
             jobs = [_with_message(job, view, keys) for job in jobs]
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
-        owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
+        unpaid = unpaid_parcel_numbers(view) if summary.outcome is None else []
         stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
         if stall and order_id not in stall.orders:
             stall = None
         # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
         tokens = personal_data and keys.decrypt(events[0].event.person) is not None
+        if as_of is None:
+            status = self._status(summary, view, jobs, stall, is_unpaid=bool(unpaid))
+        else:
+            message = f"This is the order as it was after event {events[-1].position}, at"
+            status = order_status.BlockingReason("waits", message, at=events[-1].recorded_at)
         return OrderDetail(
             summary=summary,
             view=view,
             lines=view.placed.ordered_lines(),
             events=[_event(event, summary, keys if personal_data else None, tokens=tokens) for event in events],
             runs=jobs,
-            unpaid=owed,
+            unpaid=unpaid,
             stall=stall,
-            status=self._status(summary, view, jobs, stall, is_unpaid=bool(owed))
-            if as_of is None
-            else _past(events[-1]),
+            status=status,
             is_unknown_sku=self.is_unknown_sku,
             suppliers=self.suppliers,
             is_erased=self.is_erased,
@@ -225,12 +228,6 @@ def _with_message(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:
 def _holds_step_data(entry: OrderEvent) -> bool:
     event = entry.recorded.event
     return isinstance(event, CustomStepReturned) or (isinstance(event, CustomStepSignaled) and event.outcome == "done")
-
-
-def _past(last: RecordedEvent) -> order_status.BlockingReason:
-    return order_status.BlockingReason(
-        "waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at
-    )
 
 
 def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:

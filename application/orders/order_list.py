@@ -23,7 +23,7 @@ class OrderListQuery:
     models: query_interface.ReadModelRouter
     keys: Callable[[], KeyStore]
     search_keys: Callable[[], KeyStore]
-    stall: Callable[[], Stall | None]
+    stall: Callable[[], Stall | None]  # returns why stock allocation has stalled, or None if it is running
 
     def find(
         self,
@@ -38,25 +38,23 @@ class OrderListQuery:
 
         `before` is a cursor: the `placed_position` of the last order seen. `at_least` is an event position that the
         read models must have reached. `personal_data` replaces pseudonyms with the shop's customer IDs.
+        While stock allocation has stalled, the orders whose allocation is overdue count as stuck.
         """
         stalled = self.stall() is not None
 
         def next_page(models: query_interface.ReadModels) -> list[query_interface.ListedOrder]:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
-        needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
-        needed += ["attention", "stock_levels"] if criteria.stuck else []
+        needed_models = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
+        needed_models += ["attention", "stock_levels"] if criteria.stuck else []
         while limit:
-            page = self.models.query(next_page, models=needed, at_least=at_least)
-            names = (
-                self.keys().customer_ids([order.summary.customer_id for order in page])
-                if personal_data and page
-                else {}
-            )
+            page = self.models.query(next_page, models=needed_models, at_least=at_least)
+            pseudonyms = [order.summary.customer_id for order in page]
+            customer_ids = self.keys().customer_ids(pseudonyms) if personal_data and page else {}
             for order in page:
                 row = order.summary
                 row.order_id = decode_id(row.order_id)
-                row.customer_id = names.get(row.customer_id, row.customer_id)
+                row.customer_id = customer_ids.get(row.customer_id, row.customer_id)
                 yield order
             if len(page) < PAGE:
                 return

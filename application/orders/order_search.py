@@ -36,11 +36,11 @@ def search_orders(models: ReadModels, text: str) -> Matches:
 
 
 def _tracking_numbers(text: str) -> list[str]:
-    """Return the possible tracking numbers: the whole text, the part after a label, and the long words of a link."""
+    """Return the possible tracking numbers: the whole text, the part after a colon, and the long words of a link."""
     parts = [text.rpartition(":")[2], *re.split(r"[\s/?&=#:,;+]", unquote(text))]
-    embedded = [key for key in map(_key, parts) if len(key) >= _MIN_EMBEDDED_LENGTH and not key.isalpha()]
-    return sorted({_key(text), *embedded} - {""})
+    embedded = [word for word in map(_normalized, parts) if len(word) >= _MIN_EMBEDDED_LENGTH and not word.isalpha()]
+    return sorted({_normalized(text), *embedded} - {""})
 
 
-def _key(text: str) -> str:
+def _normalized(text: str) -> str:
     return "".join(filter(str.isalnum, text)).upper()

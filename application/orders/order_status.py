@@ -75,7 +75,7 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
 
     `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
     result of `describe_holds`, `wait` that of `describe_custom_steps`, `backorder` that of `describe_backorder`, and
-    `returns` that of `describe_open_returns`.
+    `returns` that of `describe_open_returns`. `stalled` says why the order's stock allocation has stalled, if it has.
     """
     work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
     status = (
@@ -103,7 +103,8 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
     holds = view.order.holds
     causes = {name: cause for name in holds if (cause := hold_cause(view, name))}
     deadline = min((hold.until for hold in holds.values() if hold.until and view.has_unshipped_goods()), default=None)
-    if not (causes or deadline or any(name != hold.reason for name, hold in holds.items())):
+    has_names = any(name != hold.reason for name, hold in holds.items())
+    if not (causes or deadline or has_names):
         return None
     message = f"On hold ({', '.join(map(hold_label, holds.values()))})"
     message += f": {'; '.join(causes.values())}." if causes else "."
@@ -169,11 +170,9 @@ def _stuck(
         return hold or BlockingReason(
             "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
         )
-    return (
-        BlockingReason("stuck", "Waiting for stock allocation, which is stalled for all orders.", stalled)
-        if stalled
-        else None
-    )
+    if stalled:
+        return BlockingReason("stuck", "Waiting for stock allocation, which is stalled for all orders.", stalled)
+    return None
 
 
 def _is_routine_tracking(order: OrderState, job: JobRow, now: datetime) -> bool:
@@ -201,8 +200,8 @@ def _blocked_by_breaker(
 ) -> BlockingReason | None:
     """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
     for job in jobs:
-        service = dependency_of(job) if job.due_at <= now else ""
-        breaker = breakers.get(job.parked_on or service)
+        needed_now = dependency_of(job) if job.due_at <= now else ""
+        breaker = breakers.get(job.parked_on or needed_now)
         if breaker is not None and breaker.state is not State.CLOSED:
             service = describe_service(breaker.dependency)
             message = (
@@ -245,16 +244,14 @@ def _waiting(
         jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
     scheduled = sorted(
         (job for job in jobs if job.due_at > now and not _is_routine_tracking(order, job, now)),
-        key=lambda job: (job.key.step is Step.EXPIRE, job.due_at),
+        key=lambda job: (job.key.step is Step.EXPIRE, job.due_at),  # deadlines come last
     )
     awaits_only_stock = backorder and all(job.key.step in {Step.ALLOCATE, Step.EXPIRE} for job in scheduled)
     if order.outcome is None and (order.stage == "backordered" or awaits_only_stock):
         return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
-    if (
-        order.outcome is None
-        and any(_is_routine_tracking(order, job, now) for job in jobs)
-        and all(job.key.step is Step.EXPIRE for job in scheduled)
-    ):
+    is_tracking = any(_is_routine_tracking(order, job, now) for job in jobs)
+    has_only_deadlines = all(job.key.step is Step.EXPIRE for job in scheduled)
+    if order.outcome is None and is_tracking and has_only_deadlines:
         return BlockingReason("moves", f"In transit: parcel {', '.join(map(str, _in_transit(order)))}.")
     if scheduled:
         job = scheduled[0]

@@ -30,7 +30,7 @@ from orderwright.domain.process.shipping.surplus import cancelled_surplus
 from orderwright.domain.process.shipping.surplus_acceptance import accept_cancelled
 from orderwright.domain.values import Money, by_line
 
-_UNKNOWN_CODE = "bounced"
+_UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code
 
 
 class Collection(StrEnum):
@@ -93,6 +93,7 @@ class RefundOrder(OrderCommand):
         )
 
     def status(self, change: Transition) -> Status:
+        """Without events, the request is a duplicate: the gateway paid it before a database restore."""
         return Status.APPLIED if change.events else Status.DUPLICATE
 
     def effect(self, change: Transition) -> Effect:
@@ -190,19 +191,17 @@ class RecordRefundBounced(OrderCommand):
 
     def _require_same_failure(self, view: OrderView, context: CommandContext) -> None:
         """Refuse a report that changes nothing, unless it repeats a recorded failure."""
-        for number, refund in view.payment.refunds.items():
-            shares = [share for share in refund.shares.values() if share.reference == self.reference]
-            for share in shares:
-                if share.state == "pending":
-                    raise CommandRefused(
-                        f"refund {number} is pending at the payment provider; read its result with "
-                        "`orderwright payments sync`"
-                    )
-                earlier = [event.code for event in context.recorded(payments.RefundBounced) if event.number == number]
-                if self.code not in {_UNKNOWN_CODE, share.code, *earlier}:
-                    raise CommandRefused(
-                        f"refund {number} is already recorded as failed with another code", field="code"
-                    )
+        for number, _, share in view.payment.shares():
+            if share.reference != self.reference:
+                continue
+            if share.state == "pending":
+                raise CommandRefused(
+                    f"refund {number} is pending at the payment provider; read its result with "
+                    "`orderwright payments sync`"
+                )
+            earlier = [event.code for event in context.recorded(payments.RefundBounced) if event.number == number]
+            if self.code not in {_UNKNOWN_CODE, share.code, *earlier}:
+                raise CommandRefused(f"refund {number} is already recorded as failed with another code", field="code")
 
     def effect(self, change: Transition) -> Effect:
         events = change.find(payments.RefundBounced)
@@ -302,6 +301,7 @@ class CollectPayment(OrderCommand):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value
+        # The earlier request settled nothing. If it charged again, only `AGAIN` repeats it; otherwise any choice does.
         was_charged = earlier.find(orders.AssignmentExtended) or unpaid_parcels.unpaid_parcel_numbers(earlier.before)
         return self.how is Collection.AGAIN or not was_charged
 
@@ -345,15 +345,15 @@ class SyncAfterWebhook(SyncPayment):
 
 
 def _charge_again(view: OrderView) -> Effect:
-    """Promise no capture for goods that left unplanned, because the payment method may allow no new authorization."""
-    if any(view.fulfillments[number].accepted for number in unpaid_parcels.unpaid_parcel_numbers(view)):
-        return Effect(charged=_unpaid_amount(view))
-    return Effect(captured=_unpaid_amount(view))
+    """Return the effect of a new authorization for the unpaid parcels.
 
-
-def _unpaid_amount(view: OrderView) -> Money | None:
+    For goods that left unplanned it promises only an attempt, because the payment method may allow no further charge.
+    """
     numbers = unpaid_parcels.unpaid_parcel_numbers(view)
-    return _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])
+    unpaid = _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])
+    if any(view.fulfillments[number].accepted for number in numbers):
+        return Effect(charged=unpaid)
+    return Effect(captured=unpaid)
 
 
 def _total(amounts: Sequence[Money]) -> Money | None:

@@ -36,9 +36,9 @@ def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
 def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> Effect:
     """Return what cancelling `units` adds to earlier cancellations. `is_final` means that nothing is left to ship."""
     before = value_remaining(view)
-    value = before.amount - value_cancelled(view, units).amount
-    released = to_release(view, value)
-    refunded = to_refund(view, value)
+    value_after = before.amount - value_cancelled(view, units).amount
+    released = to_release(view, value_after)
+    refunded = to_refund(view, value_after)
     if view.order.cancelled or view.order.cancelling_units:
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
@@ -49,12 +49,14 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     condition = "" if is_final else "after the rest has shipped"
     if view.payment.has_open_dispute():
         condition = "if the dispute is won"
+    still_to_charge = to_charge(view, value_after)
+    captures_deferred_amount = is_final and capture_awaits_last_parcel(view)  # no last parcel will come now
     return Effect(
         refunded=refund,
         refund_condition=condition if refund else "",
         released=money_or_none(view, released),
-        reduced=money_or_none(view, to_charge(view, before.amount) - to_charge(view, value) - released),
-        captured=money_or_none(view, to_charge(view, value)) if is_final and capture_awaits_last_parcel(view) else None,
+        reduced=money_or_none(view, to_charge(view, before.amount) - still_to_charge - released),
+        captured=money_or_none(view, still_to_charge) if captures_deferred_amount else None,
     )
 
 

@@ -12,7 +12,7 @@ _ERASED = (
 
 
 def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
-    """Return the token as the order stores it. One that an earlier release stored unencrypted must still equal it."""
+    """Encrypt the token, unless the order has it unencrypted from an earlier release, so that the two stay equal."""
     owner = view.placed.person.owner
     if not (token and owner and context.key_store) or token in view.order.payment_tokens():
         return token

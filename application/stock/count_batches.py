@@ -21,12 +21,12 @@ class CountedSku:
     """The outcome for one SKU. `refusal` is set if it was skipped, and `losing_orders` lose allocated units."""
 
     command: CountStock
-    recorded: int = 0
+    recorded: int = 0  # the units on hand at the time of the count, according to the records
     difference: int = 0
     notice: str = ""
     has_warning: bool = False
-    is_repeat: bool = False
-    affects_parcels: bool = False
+    is_repeat: bool = False  # the count is already recorded
+    affects_parcels: bool = False  # its write-off may change orders, so it needs its own transaction
     refusal: CommandRefused | None = None
     losing_orders: Sequence[str] = ()
 

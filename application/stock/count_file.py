@@ -24,11 +24,11 @@ _ODOO_PRODUCT = re.compile(r"\[(.+?)\]")  # the start of "[CUP-BLUE] Blue cup"
 
 
 class _Layout(NamedTuple):
-    """The headers of an export. Each of `quantities` is a location, or else the first that is filled counts."""
+    """The headers of an export's SKU and quantity columns."""
 
     sku: str
     quantities: Sequence[str]
-    has_location_columns: bool = False
+    has_location_columns: bool = False  # each quantity column is a location; otherwise the first filled one counts
     excludes_reserved: bool = False
 
 
@@ -131,14 +131,14 @@ def _layout_of(names: Sequence[str]) -> _Layout | None:
         if is_woocommerce and "stock" in headers and not has_location:
             return _Layout("sku", [headers["stock"]], excludes_reserved=True)
         on_hand = [name for name in names if normalize_header(name) in {"onhand", "onhandcurrent", "onhandnew"}]
-        if on_hand and ("handle" in headers or len(on_hand) > 1):
+        if on_hand and ("handle" in headers or len(on_hand) > 1):  # Shopify, with a row per location
             return _Layout("sku", sorted(on_hand, key=lambda name: "new" not in name.lower()))
         places = [name for name in names if not _SHOPIFY_DETAILS.fullmatch(normalize_header(name))]
         has_own_columns = has_location or files.COUNT.is_among(headers)
-        if places and {"handle", "option1value"} <= headers.keys() and not has_own_columns:
+        if places and {"handle", "option1value"} <= headers.keys() and not has_own_columns:  # Shopify, by column
             return _Layout("sku", places, has_location_columns=True, excludes_reserved=True)
     quantities = [name for name in names if normalize_header(name) in _ODOO_QUANTITIES]
-    if len(quantities) == 1 and not files.SKU.is_among(headers):
+    if len(quantities) == 1 and not files.SKU.is_among(headers):  # Odoo
         for name in ("internalreference", "productinternalreference", "product"):
             if name in headers:
                 return _Layout(name, quantities)

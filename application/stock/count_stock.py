@@ -98,7 +98,7 @@ class CountHistory:
         times = {count.stream(): count.at for count in counts if count.at and count.at >= oldest}
         self._recent = _by_stream(store.read(store.stock.versions_before(times)) if times else ())
         may_miss_parcels = [count for count in counts if not count.packed_included]
-        released_since = {}
+        released_since = {}  # units that a parcel released in the month before a count may still be in its box
         for count in may_miss_parcels:
             counted_at = count.at or context.now
             if context.stock.version(count.stream()) and counted_at >= oldest:
@@ -166,6 +166,7 @@ class CountHistory:
         return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
     def _parcel(self, name: str, at: datetime) -> fulfillments.Fulfillment:
+        """Return the parcel as it was at `at`. One that was created later is returned as just created."""
         rows = self._parcel_events.get(_parcel_stream(name), ())
         return fulfillments.DECIDER.fold(row.event for row in rows if row.recorded_at <= at or row.version == 1)
 

@@ -70,7 +70,7 @@ class ExpectStock(StockQuantityCommand):
         stream = self.stream()
         expect = _expect(self, context, received=received)
         notice = f"{received} x {self.sku} of delivery {self.delivery} were already received" if received else ""
-        if self.date and self.date < context.now.date() - dt.timedelta(days=1):  # in every time zone
+        if self.date and self.date < context.now.date() - dt.timedelta(days=1):  # a day's margin for the time zone
             notice = "; ".join(filter(None, [notice, f"{self.date} has passed, so the delivery is overdue"]))
         return StockPlan([(stream, expect)], notice, {stream: context.stock.version(stream)})
 

@@ -35,11 +35,12 @@ class StockQuery:
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def is_unknown(self, sku: str, *, is_supplied: bool) -> bool:
-        """Return whether no warehouse has ever received or expected an ordered SKU.
+        """Return whether a backorder of this SKU gets an `unknown_sku_item` in the needs-attention list.
 
-        If a supplier ships the SKU (`is_supplied`), return whether no warehouse has or expects it now.
+        It does if no warehouse has ever received or expected the SKU. A SKU that a supplier ships (`is_supplied`) waits
+        only if the supplier cannot ship that order, so it gets the item if no other warehouse has or expects it now.
         """
-        rows = self.levels(sku=sku)
+        rows = self.levels(sku=sku)  # empty until the read model has the backorder
         if is_supplied:
             return bool(rows) and not any(row.on_hand or row.incoming for row in rows)
         return bool(rows) and not any(row.known for row in rows)
