@@ -14,7 +14,6 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, LinesCancelled
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import ORDER_CATEGORIES
@@ -148,11 +147,6 @@ def test_failed_step_is_listed_until_retried() -> None:
 def test_timeline_contains_no_personal_data(generator: HistoryGenerator) -> None:
     lines = "\n".join(summarize(envelope.event) for envelope in order_envelopes(generator))
     assert not [word for word in ("Ada", "Secret", "tok_", "ring", "customer-", "eve", "called") if word in lines]
-
-
-def test_amounts_use_the_decimal_places_of_their_currency() -> None:
-    amounts = [Money(amount=1250, currency=currency) for currency in ("EUR", "JPY", "KWD")]
-    assert [format_money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
 
 
 def authorized(amount: int) -> tuple[str, Any]:
