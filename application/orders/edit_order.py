@@ -185,7 +185,7 @@ class EditOrder(OrderCommand):
             raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
 
     def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
-        """Return the order's own recipe for each swap that keeps its SKU. A line that is not a bundle has an empty one."""
+        """Return the order's own recipe for each swap that keeps its SKU. It is empty unless the line is a bundle."""
         placed = view.placed
         lines = placed.lines_by_number()
         recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
