@@ -2,22 +2,20 @@
 
 import re
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.orders import app
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, parse_lines, report
-
-if TYPE_CHECKING:
-    from orderwright.domain.order.editing import NewLine, Swap
 
 _SWAP = re.compile(
     r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"
@@ -89,7 +87,7 @@ def edit(  # noqa: PLR0913 - one argument per option
     return report(cli, request, result, dry_run=dry_run)
 
 
-def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> "Swap":
+def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> Swap:
     """Parse `LINE[xQUANTITY]:SKU[:AMOUNT]`. The last of several colons always starts the amount, which may be empty."""
     from orderwright.domain.order.editing import Swap
 
@@ -108,7 +106,7 @@ def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> "Swap
     return Swap(line=int(match["line"]), sku=sku, quantity=quantity, amount=amount)
 
 
-def parse_add(text: str, currency: str) -> "NewLine":
+def parse_add(text: str, currency: str) -> NewLine:
     """Parse `SKU:QUANTITY:AMOUNT`. All other colons belong to the SKU."""
     from orderwright.domain.order.editing import NewLine
 

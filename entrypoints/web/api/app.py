@@ -3,8 +3,9 @@
 from collections.abc import Callable, Iterable, Mapping
 from threading import Lock
 from time import monotonic
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import unquote_to_bytes, urlsplit
+from wsgiref.types import StartResponse, WSGIEnvironment
 
 import msgspec
 import structlog
@@ -27,9 +28,6 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web import api_backend
 from orderwright.entrypoints.web.api import reference_page
 from orderwright.entrypoints.web.api.openapi import JSON, openapi_document
-
-if TYPE_CHECKING:
-    from wsgiref.types import StartResponse, WSGIEnvironment
 
 log = structlog.get_logger()
 
@@ -54,7 +52,7 @@ class ApiApplication:
         rules += [Rule(f"{BASE_PATH}/{path}", endpoint=path, methods=["GET"]) for path in reference_page.PATHS]
         self._routes = Map(rules, merge_slashes=False).bind("")
 
-    def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         try:
             response = self._respond(HttpRequest(environ))
         except exceptions.HTTPException as error:
