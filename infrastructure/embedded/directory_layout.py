@@ -99,7 +99,7 @@ class Layout:
     def lock(self, *, timeout_s: float) -> Iterator[None]:
         """Serialize server startup and shutdown across processes. The kernel releases the lock after a crash."""
         with (self.directory / "lock").open("a") as file:
-            if not wait_until(lambda: _try_lock(file.fileno()), timeout_s=timeout_s):
+            if not wait_until(lambda: try_lock(file.fileno()), timeout_s=timeout_s):
                 raise Misconfigured(
                     f"Timed out after {timeout_s:.0f} s, because another process is still starting or stopping the "
                     f"PostgreSQL server in {self.directory}. Try again later, or terminate that process."
@@ -148,7 +148,8 @@ def _write_private(path: Path, text: str) -> None:
     temporary.replace(path)
 
 
-def _try_lock(descriptor: int) -> bool:
+def try_lock(descriptor: int) -> bool:
+    """Lock a file exclusively without waiting. Return False if another descriptor holds a lock on it."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

@@ -14,6 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from orderwright.infrastructure.embedded import stop_orphaned_postgres
+from orderwright.infrastructure.embedded.directory_layout import try_lock
 from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 
 _STOP_SCRIPT = (
@@ -50,7 +51,7 @@ def embedded_server(data_dir: Path) -> Iterator[EmbeddedPostgres]:
 def _release(server: EmbeddedPostgres, data_dir: Path, users_lock: int) -> None:
     with (data_dir / "leaving.lock").open("ab") as exit_lock:  # serialize exits, so that one process is last
         fcntl.flock(exit_lock, fcntl.LOCK_EX)
-        if _is_last_user(users_lock):
+        if try_lock(users_lock):  # no other process uses the server
             server.start()
             server.stop()
         else:
@@ -68,11 +69,3 @@ def _start_watchdog(data_dir: Path) -> None:
         start_new_session=True,
         check=True,
     )
-
-
-def _is_last_user(users_lock: int) -> bool:
-    try:
-        fcntl.flock(users_lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True

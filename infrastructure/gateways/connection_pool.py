@@ -26,7 +26,7 @@ from orderwright.infrastructure.gateways.connection import (
     connect,
 )
 from orderwright.infrastructure.gateways.proxy import proxy_for
-from orderwright.infrastructure.sockets.socket_deadline import Watchdog, watchdog
+from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
 KEEP_IDLE_S = 15.0
 
@@ -53,7 +53,6 @@ class ConnectionPool:
         threads: int,
         deadline_s: float,
         tls: ssl.SSLContext | None = None,
-        watchdog: Watchdog = watchdog,
         headers: Mapping[str, str] | None = None,
         content_type: str = "application/json",
         until_close: bool = False,
@@ -62,7 +61,6 @@ class ConnectionPool:
         self._endpoint, self._prefix = _endpoint(base_url, tls)
         self._name = self._endpoint.authority
         self._deadline_s = deadline_s
-        self._watchdog = watchdog
         self._headers = _format_headers(headers or {})
         self._content_type = content_type
         self._slots = BoundedSemaphore(threads)
@@ -123,7 +121,7 @@ class ConnectionPool:
         return connection
 
     def _connect(self, deadline: float) -> Connection:
-        with self._watchdog.limit(None, deadline - monotonic()) as limit:
+        with watchdog.limit(None, deadline - monotonic()) as limit:
             try:
                 return connect(self._endpoint, limit)
             except OSError as error:

@@ -116,9 +116,9 @@ def definitions(
     }
 
 
-def password_hash(password: str, salt: bytes | None = None) -> str:
+def password_hash(password: str) -> str:
     """Hash a password in RabbitMQ's `rabbit_password_hashing_sha256` format."""
-    salt = secrets.token_bytes(4) if salt is None else salt
+    salt = secrets.token_bytes(4)
     return base64.b64encode(salt + hashlib.sha256(salt + password.encode()).digest()).decode()
 
 

@@ -12,41 +12,17 @@ from datetime import datetime, timedelta
 from orderwright.domain import outside
 from orderwright.domain.payment import RecordUnknown
 from orderwright.domain.process import recovery
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    StockBook,
-    StreamEvent,
-    on_payment,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Context, StepResult, StockBook, on_payment, unexpected_response
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync_step import sync_first
-from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 
-__all__ = [
-    "Changes",
-    "Context",
-    "StepResult",
-    "StockBook",
-    "StreamEvent",
-    "begin",
-    "can_resolve",
-    "conclude",
-    "may_have_taken_effect",
-    "record_unknown_outcome",
-    "resolve_manually",
-    "stock_to_begin",
-    "stock_to_conclude",
-    "tracking_interval",
-]
+__all__ = ["Context", "StepResult", "StockBook", "can_resolve", "resolve_manually"]  # besides the functions below
 
 
 def begin(view: OrderView, job: Job, context: Context) -> StepResult:

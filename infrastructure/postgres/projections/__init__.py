@@ -3,8 +3,8 @@
 The functions that compute rows from events are in `application.projections`. This package loads and saves those rows.
 """
 
-from orderwright.application.projections.query_interface import Difference, ProjectionStatus
-from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, read_models
+from orderwright.application.projections.query_interface import Difference
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
 from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition
 from orderwright.infrastructure.postgres.projections.projection_status import status
@@ -19,10 +19,8 @@ __all__ = [
     "Partitioning",
     "PostgresProjector",
     "PostgresRebuild",
-    "ProjectionStatus",
     "Stopped",
     "partition",
-    "read_models",
     "status",
     "verify",
 ]

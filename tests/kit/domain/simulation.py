@@ -16,7 +16,7 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, Policy, is_stuck, react, steps
-from orderwright.domain.process.core.context import on_payment
+from orderwright.domain.process.core.context import Changes, StreamEvent, on_payment
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments import refunds, unpaid_parcels
@@ -220,7 +220,7 @@ class Pipeline:
             assert events, f"{stream}: an empty change"
             self._append_to(order_id, stream, events)
 
-    def _append_to(self, order_id: str, stream: str, events: Sequence[steps.StreamEvent]) -> None:
+    def _append_to(self, order_id: str, stream: str, events: Sequence[StreamEvent]) -> None:
         if stream not in self.log or not stream.startswith("stock-"):
             view = self.views[order_id]
             for event in events:
@@ -317,7 +317,7 @@ class Pipeline:
             self.services.sql("DELETE FROM refunds WHERE reference = ?", reference)
         self._append(order_id, steps.StepResult(changes=changes))
 
-    def report(self, order_id: str, number: int, handler: Callable[..., steps.Changes], **details: object) -> None:
+    def report(self, order_id: str, number: int, handler: Callable[..., Changes], **details: object) -> None:
         """Apply a shipment or short pick report, ignoring a rejection."""
         view = self.views[order_id]
         streams = {stream for stream in self.log if stream.startswith("stock-")}

@@ -15,6 +15,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process import OrderView, Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.shipping.tracking import tracking_interval
 from tests.kit.orders import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
 from tests.kit.views import APPROVED, authorized, captured, handed_over, labelled, planned, scheduled, view_after
 
@@ -217,7 +218,7 @@ def test_capture_retry_uses_the_recorded_amount() -> None:
 
 
 def test_tracking_interval_grows_with_time_in_transit() -> None:
-    intervals = [steps.tracking_interval(timedelta(seconds=s)) for s in (-5, 0, 10, 60, 7200, 10**7)]
+    intervals = [tracking_interval(timedelta(seconds=s)) for s in (-5, 0, 10, 60, 7200, 10**7)]
     assert intervals == sorted(intervals)
     assert intervals[0] < intervals[-1]
     status = outside.ParcelStatus(status="in_transit", at=NOON)
