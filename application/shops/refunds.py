@@ -45,7 +45,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
 
 
 def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
-    """Record the state of the payment, and hold the goods once for each of the shop's warnings."""
+    """Record the state of the payment, and hold the order and its replacements once for each of the shop's warnings."""
     awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
     is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
     overpaid = max(0, draft.new_read.surplus - order.refunded)  # before the import, so its refund pays no debt
@@ -54,8 +54,13 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
         uncaptured=order.uncaptured if is_capture_due else 0,
         pending_refunds=max(0, order.pending_refunds - overpaid),
     )
-    for warning in order.payment_warnings if can_still_ship(draft.view) else ():
-        draft.conflict(warning, once=True, is_payment_in_doubt=True)
+    replacements = draft.context.linked.values()
+    has_goods_to_stop = any(can_still_ship(view) for view in (draft.view, *replacements))
+    known = {conflict.description for conflict in draft.view.process.shop.conflicts}
+    for warning in order.payment_warnings:
+        if has_goods_to_stop and warning not in known:
+            draft.conflict(warning, is_payment_in_doubt=True)
+            draft.add(hold_replacements(replacements, warning, draft.context.actor, draft.context.now))
 
 
 def has_unexplained_pending_refund(draft: Draft) -> bool:
@@ -87,44 +92,55 @@ def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
 
 
 def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
-    """Record the debt that the shop has paid or will never collect as settled.
-
-    A refund pays the open debt, and then confirms what an operator has already recorded as settled. It pays a later
-    debt only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
-    """
+    """Record the debt that the shop has repaid or will never collect as settled."""
     view = draft.view
     debt = _debt(view)
-    unpaid = unsettled_debt(view)
-    refunded = max(0, view.process.shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
-    explained_before = draft.new_read.explained
-    new_refund = min(new_refund, refunded)
-    for_unknown_goods = min(refunded - explained_before, view.process.shop.refunded - view.process.shop.itemized)
-    has_same_value = unpaid > 0 and abs(unpaid - for_unknown_goods) <= _rounding(view)
-    if has_same_value and _was_cancelled_while_in_doubt(draft):
-        new_refund = max(new_refund, for_unknown_goods)
+    unsettled = unsettled_debt(view)
+    lowered = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
+    amount = _match_refunds(draft, order, new_refund)
+    if draft.new_read.is_unpaid and order.status in ENDED:
+        amount = debt
+    elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
+        amount = max(amount, lowered, debt - _debt(draft.initial))
+    if amount and abs(unsettled - amount) <= _rounding(view):
+        amount = unsettled
+    if order.received:  # the shop cannot owe more than it has kept
+        kept = max(0, order.received - order.refunded)
+        amount = max(amount, unsettled - kept)
+    settle_debt(draft, amount)
+    if order.received is None:  # such a shop refunds only up to its current total
+        draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + lowered))
 
+
+def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
+    """Return how much of the shop's refunds pays the open debt, and record how much of them is explained.
+
+    A new refund pays the open debt, and then confirms what an operator has already recorded as settled. An earlier one
+    counts only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
+    """
+    view = draft.view
+    shop = view.process.shop
+    debt = _debt(view)
+    unsettled = unsettled_debt(view)
+    refunded = max(0, shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
+    explained_before = draft.new_read.explained
+    repaid = min(new_refund, refunded)
+
+    for_unknown_goods = min(refunded - explained_before, shop.refunded - shop.itemized)
+    has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _rounding(view)
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
     if is_ended_in_shop or is_cancelled_here:
-        explained = max(explained_before, min(refunded, debt))
-        paid = max(new_refund, explained - explained_before)
-    else:
-        explained = max(explained_before, min(explained_before + new_refund, debt))
-        paid = new_refund
-    if paid and unpaid > 0 and abs(unpaid - paid) <= _rounding(view):
-        explained = explained_before + paid
+        repaid = max(repaid, min(refunded, debt) - explained_before)
+    elif has_same_value and _was_cancelled_while_in_doubt(draft):
+        repaid = max(repaid, for_unknown_goods)
 
-    lowered = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
-    if draft.new_read.is_unpaid:  # the shop will not collect what it has removed
-        paid = debt if is_ended_in_shop else max(paid, lowered, debt - _debt(draft.initial))
-    if paid and abs(unpaid - paid) <= _rounding(view):
-        paid = unpaid
-    settle_debt(draft, paid)
-    if order.received:  # the shop cannot owe more than it has kept
-        settle_debt(draft, unsettled_debt(draft.view) - max(0, order.received - order.refunded))
+    explained = explained_before + repaid
+    pays_whole_debt = unsettled > 0 and abs(unsettled - repaid) <= _rounding(view)
+    if not pays_whole_debt:
+        explained = max(explained_before, min(explained, debt))
     draft.update_read(explained=explained)
-    if order.received is None:  # such a shop refunds only up to its current total
-        draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + lowered))
+    return repaid
 
 
 def _was_cancelled_while_in_doubt(draft: Draft) -> bool:

@@ -12,7 +12,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
-from orderwright.domain.process.shops.changes import open_conflicts, was_imported_unpaid
+from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money
 
@@ -52,6 +52,8 @@ def _outside_advice(view: OrderView) -> str:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
+    if _refunds_may_be_unrecorded(view):
+        return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
     refunded = format_money(view.money(shop.refunded))
     lowered = format_money(view.money(shop.last_read.unrefundable))
     advice = (
@@ -64,9 +66,17 @@ def _outside_advice(view: OrderView) -> str:
             f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
             "or by transfer. Refund any rest in the shop, then record it as settled."
         )
+    if any(conflict.is_payment_in_doubt for conflict in shop.conflicts):
+        advice = f"Give nothing back that a dispute may return. {advice}"
     if was_imported_unpaid(view):
         advice = f"If the customer has not paid, record it as settled without a refund. Otherwise: {advice}"
     return f"First resolve the order's conflict with the shop. {advice}" if open_conflicts(view) else advice
+
+
+def _refunds_may_be_unrecorded(view: OrderView) -> bool:
+    """Return whether the connector postpones the shop's refunds, because the order's lines are not final."""
+    read = view.process.shop.last_read
+    return bool(read and read.reason and can_still_ship(view))
 
 
 def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> Iterator[Item]:
@@ -77,7 +87,7 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     key = f"{debt}-{total}"
     # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     if debt == "outside":
-        is_certain = not (view.process.shop_changes or view.process.shop.conflicts)
+        is_certain = not (view.process.shop_changes or view.process.shop.conflicts or _refunds_may_be_unrecorded(view))
     else:
         is_certain = debt == "overpayment" or not view.payment.taken_back()
     settle = Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)

@@ -141,7 +141,7 @@ def _is_collected(order: Resource) -> bool:
     """Return whether the order counts as paid. Cash on delivery does from its completion on, unless it is cancelled."""
     has_payment_date = bool(order.get("date_paid_gmt"))
     if order.get("payment_method") == "cod":
-        return has_payment_date and order.get("status") in {"completed", "refunded"}
+        return has_payment_date and order.get("status") in {"completed", "refunded", "trash"}
     return has_payment_date or order.get("status") in {"processing", "completed"}
 
 

@@ -126,9 +126,26 @@ def test_a_return_of_cash_on_delivery_is_owed_only_if_the_customer_has_paid(conn
     shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="refund")
     [item] = shop.items(order)
     assert item.action.startswith("If the customer has not paid, record it as settled without a refund")
-    shop.fake.cancel(order)
+    shop.fake.delete(order)
     shop.settle()
-    assert "money_owed" not in [item.kind for item in shop.items(order)]
+    assert [each.problem for each in shop.items(order)] == [item.problem]
+    shop.fake.restore(order)
+    shop.settle()
+    shop.fake.cancel(order)  # the customer has refused the parcel
+    shop.settle()
+    assert shop.problems(order) == ["The order was cancelled in the shop after goods had shipped"]
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_a_dispute_holds_the_replacement_of_a_shipped_order(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = delivered(shop, {"CUP": 1})
+    shop.execute(c.CreateReturn, order)
+    shop.execute(c.ReceiveReturn, order, number=1, restock=True, resolution="replace")
+    shop.fake.dispute(order)
+    shop.settle()
+    [replacement] = shop.view(order).returns.replacement_ids()
+    assert shop.memory.holds(replacement) == ["PAYMENT_REVIEW"]
 
 
 @only_woocommerce
@@ -301,3 +318,18 @@ def test_a_refund_of_a_line_that_was_replaced_since_holds_the_order(connect_in_m
     shop.fake.change_variant(order, "CUP", "TEA")
     shop.settle()
     assert shop.problems(order) == ["EUR 9.95 was refunded in the shop, but the refund does not say for which goods"]
+
+
+def test_no_amount_is_advised_while_a_hold_in_the_shop_postpones_its_refunds(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.execute(c.CancelOrder, order, lines={1: 1})
+    shop.fake.hold(order)
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    [item] = [item for item in shop.items(order) if item.kind == "money_owed"]
+    assert (item.actions[0].amount, "only what is still due" in item.action) == (None, True)
+    shop.fake.hold(order, held=False)
+    shop.advance(60)
+    shop.settle()
+    assert shop.problems(order) == []

@@ -443,7 +443,8 @@ class History(Facts):
         ]
         assert "ship" in order.tags or sorted(left) == sorted(numbers), f"the shop lacks a tracking number of {key}"
         assert not unshipped or self.shop.street(key) == fake.street(key)
-        if state != "ended" and "ship" not in order.tags:
+        is_return_undone = order.returned and "delete_refund" in order.tags
+        if state != "ended" and "ship" not in order.tags and not is_return_undone:
             assert shipped + unshipped - order.returned == wanted, f"{key} does not ship what the shop expects"
             assert state == "completed" or unshipped, f"{key} stays open"
 
