@@ -9,6 +9,7 @@ from collections import Counter
 from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
+from orderwright.application.shops.shipments import unreported_units
 from orderwright.domain.process.core.shop_connection import ShopLine
 from orderwright.domain.process.returns import eligibility
 
@@ -19,6 +20,7 @@ def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
         return
     earlier = Counter({line.id: line.quantity for line in draft.last_read.restocked})
     shipped = draft.shipped()
+    unreported = unreported_units(draft, order)
     returnable = draft.by_shop_line(eligibility.units_of(draft.view, eligibility.returnable_units(draft.view)))
     to_return = Counter[int]()
     seen = []
@@ -28,8 +30,9 @@ def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
             continue
         seen.append(ShopLine(id=line.id, sku=line.sku, quantity=restocked))
         available = returnable.get(line.id, Counter())
-        # If the platform does not say which units it refunded, the unshipped ones come first.
-        taken_back = shipped[line.id] - (line.quantity - line.refunded) if line.refunded else restocked
+        taken_back = restocked
+        if line.refunded:  # the platform does not say which units it refunded, so those that it had to ship come first
+            taken_back = shipped[line.id] - unreported[line.id] - (line.quantity - line.refunded)
         in_returns = shipped[line.id] - available.total()
         count = min(restocked - earlier[line.id], taken_back - in_returns)
         if count > 0:

@@ -31,11 +31,6 @@ def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
     return max(0, placed.settled_elsewhere() - gross_value(placed, kept))
 
 
-def unsettled(view: OrderView) -> int:
-    """Return what cancellations and approved refunds have left to repay, assuming that the customer has paid."""
-    return unused(view) + refunded(view) - view.process.settled.get("outside", 0)
-
-
 def repaid_unused(view: OrderView) -> int:
     """Return the part of `unused` that an operator has paid back. Such payments cover approved refunds first."""
     return min(unused(view), max(0, view.process.settled.get("outside", 0) - refunded(view)))
