@@ -14,6 +14,7 @@ def problems(program: Program, *arguments: str) -> dict[str, tuple[str, str]]:
     """Return {check: (guarantee, reason)} for all problems except those expected in the test environment."""
     report = program.call("doctor", "--json", *arguments).json()
     expected = {"fsync", "synchronous_commit", "full_page_writes", "event rights", "master key", "gateway", "broker"}
+    expected.add("required settings")  # like "gateway", because these tests configure no services
     return {
         finding["check"]: (finding["promise"], finding["why"])
         for finding in report
