@@ -38,6 +38,7 @@ INTERNAL = {
     "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "SyncShopOrder": "Its data is the shop's order, and `tests/features/shops` checks that each change there has an effect.",
+    "_AdjustForCounter": "It is `AdjustStock` with a precondition.",
     "_RecordLostCalls": "`recover` reports what it recorded for each order, and takes no data from the operator.",
 }
 

@@ -61,7 +61,7 @@ GROUPS = {
     "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "resolve"},
 }
 TOP_LEVEL_COMMANDS = {
-    *("reconcile", "recover", "run", "shop-sync"),
+    *("init", "reconcile", "recover", "run", "shop-sync"),
     *("demo", "dev", "submit", "replay", "report", "doctor", "events"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "webhook-sender", "alerts", "web", "simulator"),
 }
