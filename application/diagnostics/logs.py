@@ -25,7 +25,7 @@ ALLOWED = frozenset(
         "role", "lag_events", "state", "requests", "queues", "calls", "open_connections", "ledger", "seed",
         "dependency", "before", "after", "who", "elapsed_s", "thread", "lost", "lease", "letter",
         "setting", "advice", "file", "changed", "kept", "seen", "found", "why", "service", "hint", "kind", "subject",
-        "shop", "shop_order_id", "action", "detail",
+        "shop", "shop_order_id", "action", "detail", "roles",
     }
 )  # fmt: skip
 ID_KEYS = frozenset({"order_id", "correlation_id"})
