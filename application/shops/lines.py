@@ -5,9 +5,11 @@ the same units, they are removed once.
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from unicodedata import normalize
+
+from msgspec import structs
 
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import CancelOrder
@@ -23,7 +25,7 @@ from orderwright.domain.order import CancelReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine
 from orderwright.domain.process.core.shop_connection import ShopLine
-from orderwright.domain.values import add_units, subtract_units
+from orderwright.domain.values import Units, add_units, subtract_units
 
 
 @dataclass(slots=True)
@@ -80,6 +82,12 @@ def check_cancellations(draft: Draft) -> None:
         draft.update_read(cancelled=())
 
 
+def has_removal(before: Sequence[ShopLine], now: Sequence[ShopLine]) -> bool:
+    """Return whether the shop has removed a line or lowered its quantity."""
+    quantities = {line.id: line.quantity for line in now}
+    return any(quantities.get(line.id, 0) < line.quantity for line in before)
+
+
 def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, ...]:
     """Return the shop's lines. One whose product is now virtual was not removed, so it keeps its last state."""
     current = {line.id for line in order.lines}
@@ -118,6 +126,8 @@ def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
     now = {line.id: line for line in lines}
     unshipped = draft.unshipped()
     shipped = draft.shipped()
+    if has_removal(draft.last_read.lines, lines):
+        before = _without_refused_additions(draft, before, now)
     difference = _Difference()
     for line_id, line in (before | now).items():
         absent = ShopLine(id=line_id, sku=line.sku, quantity=0)
@@ -125,6 +135,24 @@ def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
         new = now.get(line_id, absent)
         _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
     return difference
+
+
+def _without_refused_additions(
+    draft: Draft, before: dict[str, ShopLine], now: dict[str, ShopLine]
+) -> dict[str, ShopLine]:
+    """Return the last read without the units that the shop added and that never became part of the order.
+
+    Staff can save a size change in two steps. The addition alone is refused as unpaid, so it counts again with the
+    removal. Otherwise, the removal would cancel the goods and list their price as owed.
+    """
+    all_units = tuple(Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in draft.view.placed.lines)
+    ever_ordered = draft.totals(all_units)
+    lines = dict(before)
+    for line_id, line in before.items():
+        is_unchanged = now.get(line_id) == line
+        if is_unchanged and not line.refunded and ever_ordered[line_id] < line.quantity:
+            lines[line_id] = structs.replace(line, quantity=ever_ordered[line_id])
+    return lines
 
 
 def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped: int, result: _Difference) -> None:

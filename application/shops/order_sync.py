@@ -84,6 +84,8 @@ class SyncShopOrder(OrderCommand):
         if self.order is None:
             return set()
         last_read = view.process.shop.last_read or first_read(view, self.order, "")
+        if lines.has_removal(last_read.lines, self.order.lines):  # it can complete an addition that was refused
+            return {encode_id(line.sku) for line in self.order.lines if line.sku}
         before = {line.id: line.quantity for line in last_read.lines}
         return {encode_id(line.sku) for line in self.order.lines if line.sku and line.quantity > before.get(line.id, 0)}
 

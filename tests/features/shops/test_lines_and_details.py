@@ -96,6 +96,28 @@ def test_a_swap_that_settles_a_conflict_follows_the_shops_new_line(connect):
     assert_reported(shop, {kept: {XL: 2}, reduced: {XL: 1}, again: {L: 2}})
 
 
+@only_woocommerce
+def test_a_size_change_that_staff_save_in_two_steps_is_one_edit(connect):
+    shop = clothing_shop(connect)
+    new_line, more_units, dearer = shop.order({M: 1}), shop.order({M: 1, L: 1}), shop.order({M: 1})
+    shop.fake.set_quantity(new_line, L, 1)
+    shop.fake.set_quantity(more_units, L, 2)
+    shop.fake.set_quantity(dearer, XL, 1)
+    shop.settle()
+    for order in (new_line, more_units, dearer):
+        assert "paid the higher total" in shop.problems(order)[0]
+        shop.fake.set_quantity(order, M, 0)
+    shop.settle()
+
+    assert [item.problem for item in shop.items() if item.kind == "money_owed"] == []
+    assert not shop.view(dearer).order.cancelled
+    shop.execute(EditOrder, dearer, swap=[Swap(line=1, sku=XL)])
+    shop.execute(ReleaseOrder, dearer, name="shop-2")
+    for order in (new_line, more_units, dearer):
+        shop.execute(ReleaseOrder, order, name="shop-1")
+    assert_reported(shop, {new_line: {L: 1}, more_units: {L: 2}, dearer: {XL: 1}})
+
+
 @contextmanager
 def earlier_release():
     """Convert as the releases did that stored a variant as personalization, and the code of a state."""
