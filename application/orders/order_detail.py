@@ -51,8 +51,8 @@ class OrderEvent:
 class OrderDetail:
     """An order with its events, jobs and status.
 
-    `unpaid` lists the parcels that shipped without payment. `stall` is set if the order is waiting for stock allocation
-    and allocation has stalled.
+    `unpaid` lists the parcels that shipped without payment, until the order is closed. `stall` is set if the order is
+    waiting for stock allocation and allocation has stalled.
     """
 
     summary: OrderSummary

@@ -65,7 +65,7 @@ class ShopOrders:
         stock_includes_orders: bool,
         other_shops: Collection[str],
     ) -> None:
-        self._other_shops = other_shops
+        self._other_shops = other_shops  # the other configured shops, whose orders this one must not take over
         self._name = name
         self._settings = settings
         self._options = options
