@@ -55,8 +55,13 @@ def test_durability_settings_are_logged_once(value: str, level: str) -> None:
 
 
 @pytest.mark.parametrize("arguments", [["worker"], ["intake"], ["submit", "-"]], ids=lambda words: str(words[0]))
-def test_writers_do_not_start_without_fsync(program: Program, arguments: list[str]) -> None:
-    result = program.call(*arguments, stdin=order_line(1), ORDERWRIGHT_ACCEPT_DATA_LOSS="false")
+def test_writers_do_not_start_without_fsync(program: Program, simulator, arguments: list[str]) -> None:
+    production = {
+        "ORDERWRIGHT_ACCEPT_DATA_LOSS": "false",
+        "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+        "ORDERWRIGHT_MASTER_KEY": program.call("customers", "master-key").out.strip(),
+    }
+    result = program.call(*arguments, stdin=order_line(1), **production)
     assert result.code == 3
     assert "fsync = off" in result.err
     assert program.call("jobs", "list", "--json").json() == []

@@ -213,7 +213,10 @@ def finish_the_work(new, shop, sales):
         new.run("stock cancel-incoming --delivery T-2 --lost")
         new.run("stock receive north VASE 1 --delivery D-3")
         new.run("stock receive north TEA 1 --delivery D-3")
+        tea_parcel = f"SELECT FROM events WHERE stream = 'fulfillment-{sales['split']}+2' AND type = 'PickAccepted'"
+        await_that(lambda: execute(new.dsn, tea_parcel), new.history, within_s=90)
         new.await_workers()
+        new.run("projections wait --timeout 60")
         for parcel in new.query("parcels list"):
             lines = " ".join(f"--line {units['line']}:{units['quantity']}" for units in parcel["goods"])
             new.run(f"parcels shipped {parcel['order_id']} --parcel {parcel['parcel']} {lines}")
