@@ -103,9 +103,20 @@ def test_an_endpoint_is_added_resent_to_changed_and_removed(dev):
         ship("#1002")
         change("webhooks enable")
         await_that(lambda: "parcel.shipped" in receiver.types("#1002"))  # verified with the previous secret
-        body, headers = next(
-            request for request in receiver.accepted if re.search(rb"parcel.shipped.*#1002", request[0])
-        )
+
+        def signed_with_both_secrets():
+            """The sender reloads its endpoints once a second, so resend until it has the new secret."""
+            for body, headers in list(receiver.accepted):
+                signatures = {name.lower(): value for name, value in headers.items()}["webhook-signature"]
+                if re.search(rb"parcel.shipped.*#1002", body) and len(signatures.split()) == 2:
+                    return body, headers
+            if not shell.json("webhooks", "deliveries", "--state", "pending"):
+                deliveries = shell.json("webhooks", "deliveries", "--order", "#1002")
+                shell.run(inspect_and_resend.replace("17 18", " ".join(str(each["id"]) for each in deliveries)))
+            return None
+
+        await_that(signed_with_both_secrets, interval_s=0.2)
+        body, headers = signed_with_both_secrets()
         change("webhooks remove")
     assert shell.json("webhooks", "list") == []
 
