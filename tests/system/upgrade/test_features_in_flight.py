@@ -213,7 +213,7 @@ def finish_the_work(new, shop, sales):
         new.run("stock cancel-incoming --delivery T-2 --lost")
         new.run("stock receive north VASE 1 --delivery D-3")
         new.run("stock receive north TEA 1 --delivery D-3")
-        tea_parcel = f"SELECT FROM events WHERE stream = 'fulfillment-{sales['split']}+2' AND type = 'PickAccepted'"
+        tea_parcel = f"SELECT 1 FROM events WHERE stream = 'fulfillment-{sales['split']}+2' AND type = 'PickAccepted'"
         await_that(lambda: execute(new.dsn, tea_parcel), new.history, within_s=90)
         new.await_workers()
         new.run("projections wait --timeout 60")
