@@ -496,6 +496,8 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
     "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
     "ParcelSettled": {**SHAPES["ParcelSettled"], "repaid?": "count"},
+    "ShopOrderRead": SHAPES["ShopOrderRead"],
+    "ShopConflictDetected": SHAPES["ShopConflictDetected"],
     "RefundPromised": {**SHAPES["RefundPromised"], "request_digest?": "nonblank"},
     "PaymentKeysReserved": {
         **SHAPES["PaymentKeysReserved"],

@@ -122,7 +122,7 @@ class Installation:
 
     def await_workers(self):
         """Wait until no job runs or is due, apart from the polls of the carrier."""
-        due = "SELECT FROM step_runs WHERE step != 'deliver' AND (state = 'running' OR due_at <= now())"
+        due = "SELECT 1 FROM step_runs WHERE step != 'deliver' AND (state = 'running' OR due_at <= now())"
         await_that(lambda: not execute(self.dsn, due), self.history, within_s=90)
 
     def history(self):
