@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Annotated, Protocol
+from weakref import WeakKeyDictionary
 
 import typer
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from orderwright.domain.process.core.jobs import Step
     from orderwright.entrypoints.bootstrap import Runtime
 
+THREAD_ROLES = WeakKeyDictionary[threading.Thread, str | None]()  # only `orderwright run` assigns roles
 WORKER_OPTIONS = {
     **GATEWAY_OPTIONS,
     "call_threads": setting(
@@ -180,22 +182,33 @@ def exit_on_thread_error() -> Iterator[None]:
     """Exit immediately if any thread raises an unhandled exception while the block runs.
 
     The process deliberately skips cleanup, because the normal crash recovery resumes any unfinished work. The nonzero
-    exit code tells a supervisor such as systemd that the process failed.
+    exit code tells a supervisor such as systemd that the process failed. The log names the thread's role. Python records
+    no thread's parent, so the block wraps `Thread.start` to give each new thread the role of the one that starts it.
     """
-    previous_hook, threading.excepthook = threading.excepthook, _log_and_exit
+    previous_hook = threading.excepthook
+    previous_start = threading.Thread.start
+
+    def start_with_role(thread: threading.Thread) -> None:
+        THREAD_ROLES[thread] = THREAD_ROLES.get(threading.current_thread())
+        previous_start(thread)
+
+    threading.excepthook = _log_and_exit
+    threading.Thread.start = start_with_role  # type: ignore[assignment,method-assign]
     try:
         yield
     finally:
         threading.excepthook = previous_hook
+        threading.Thread.start = previous_start  # type: ignore[method-assign]
 
 
 def _log_and_exit(failure: threading.ExceptHookArgs) -> None:
-    name = failure.thread.name if failure.thread else "?"
+    thread = threading.current_thread()  # Python calls the hook in the thread that failed
     try:
         import structlog  # late, so that `--help` starts fast
 
         error = failure.exc_value
         fields = {"reason": error_message(error)} if error and is_thread_limit_error(error) else {"exc_info": error}
-        structlog.get_logger().critical("unhandled exception in a thread; exiting", thread=name, **fields)
+        log = structlog.get_logger().bind(thread=thread.name, role=THREAD_ROLES.get(thread))
+        log.critical("unhandled exception in a thread; exiting", **fields)
     finally:
         os._exit(FAILED)

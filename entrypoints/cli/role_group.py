@@ -25,7 +25,7 @@ from orderwright.application.diagnostics.heartbeat_probes import (
     TrackedHeartbeat,
 )
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.cli.background_processes import BackgroundProcess
+from orderwright.entrypoints.cli.background_processes import THREAD_ROLES, BackgroundProcess
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -64,7 +64,9 @@ class RoleGroup:
         heartbeat_file = self._runtime.heartbeat(name)
         heartbeat_file.beat(reached=False)  # or a probe would overlook a role that hangs before its first beat
         readiness = TrackedHeartbeat(self._runtime.monitoring.serve_metrics(name, heartbeat_file))
+        THREAD_ROLES[threading.current_thread()] = name  # for the threads that `create` starts
         process = create(readiness)
+        del THREAD_ROLES[threading.current_thread()]
         self._roles[name] = _Role(
             process=process,
             thread=threading.Thread(target=self._run_role, args=[name, process], name=name, daemon=True),
@@ -103,6 +105,7 @@ class RoleGroup:
         return len(self._finished) == len(roles)
 
     def _run_role(self, name: str, process: BackgroundProcess) -> None:
+        THREAD_ROLES[threading.current_thread()] = name
         try:
             finished = process.run()
         except BaseException as error:  # noqa: BLE001 - even SystemExit must not end only this thread

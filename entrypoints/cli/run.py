@@ -68,14 +68,14 @@ def run(  # noqa: PLR0913 - one parameter per option
         runtime.gateway.require_settings()
         raise_open_file_limit(OPEN_FILES)
         roles = RoleGroup(runtime)
-        _add_background_roles(roles, runtime, omitted=omitted)
-        if "web" not in omitted:
-            from orderwright.entrypoints.web.server import Address
-
-            address = Address(host=host, port=port, port_file=port_file)
-            _add_web_servers(cli, roles, runtime, address, customer_port=customer_port, in_dev=with_parent)
-        stopper.on_stop(roles.stop)
         with exit_on_thread_error():
+            _add_background_roles(roles, runtime, omitted=omitted)
+            if "web" not in omitted:
+                from orderwright.entrypoints.web.server import Address
+
+                address = Address(host=host, port=port, port_file=port_file)
+                _add_web_servers(cli, roles, runtime, address, customer_port=customer_port, in_dev=with_parent)
+            stopper.on_stop(roles.stop)
             finished = roles.run()
         code = _report_outcome(cli, roles, finished=finished)
         if roles.running():

@@ -20,6 +20,7 @@ from tests.kit.servers.prometheus import scrape
 from tests.kit.servers.smtp import smtp_server
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.waiting import await_that
+from tests.system.e2e.raw_clients import SqlClient
 
 pytestmark = pytest.mark.process
 
@@ -178,6 +179,16 @@ def test_a_role_that_dies_is_named_and_ends_the_process(program, role, point):
     with program.running("run", "--port=0", **faults) as process:
         assert process.process.wait(60) == 1
     assert f"orderwright: the {role} role failed with InjectedFault" in process.log.read_text()
+
+
+def test_the_crash_of_a_helper_thread_names_its_role(program, database):
+    faults = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "before_reply:raise"}
+    with program.running("run", "--port=0", **faults) as process, psycopg.connect(database, autocommit=True) as shop:
+        process.await_output("roles started")
+        SqlClient(shop).send(order_line(1), "request-1")
+        assert process.process.wait(60) == 1
+    [crash] = [json.loads(line) for line in process.log.read_text().splitlines() if '"critical"' in line]
+    assert (crash["role"], crash["thread"]) == ("intake", "replies")
 
 
 def test_a_role_that_hangs_fails_the_probes_and_does_not_delay_the_shutdown(program, tmp_path):
