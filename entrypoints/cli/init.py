@@ -22,6 +22,11 @@ if TYPE_CHECKING:
 Values = dict[str, Any]
 
 KEYS = ("master_key", "customer_link_keys")
+SERVER_COMMANDS = """sudo tail /etc/orderwright/master_key /etc/orderwright/customer_link_keys
+sudo systemctl enable --now orderwright pg_receivewal@{cluster} pg_basebackup@{cluster}.timer
+sudo systemctl start pg_basebackup@{cluster}
+sudo -u orderwright orderwright users add NAME --role administer
+sudo -u orderwright orderwright doctor"""
 DESCRIPTIONS = {
     "payment_service": "payment provider: stripe, or your own service's URL",
     "carrier_service": "label provider: easypost, manual, or your own service's URL",
@@ -97,11 +102,20 @@ def init(
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")
 
+    cli.echo(f"\nSave {' and '.join(KEYS)} in a password manager, because database backups do not contain them.")
+    cli.echo("Without the first, customers' data cannot be decrypted. Without the second, their links stop working.")
+    cli.echo("\n  ".join(["Next, run:", *_next_commands(cli, path)]))
+
+
+def _next_commands(cli: Cli, path: Path) -> list[str]:
+    """Return the commands of docs/operations/one-server.md if its script has set up this host, else general ones."""
+    clusters = [f"{directory.parent.name}-main" for directory in Path("/etc/postgresql").glob("*/main")]
+    has_unit = Path("/etc/systemd/system/orderwright.service").exists()
+    if clusters and has_unit and path == Path("/etc/orderwright/orderwright.toml"):
+        return SERVER_COMMANDS.format(cluster=max(clusters)).splitlines()
     config = f" --config {shlex.quote(str(path))}" if cli.config else ""
-    cli.echo(f"\nCopy {path.parent / 'master_key'} to a safe place. Without it, customers' data cannot be decrypted.")
-    cli.echo("Continue with your installation guide (docs/operations/one-server.md), or run:")
-    for arguments in ("migrate up", "users add NAME --role administer", "doctor", "run"):
-        cli.echo(f"  orderwright {arguments}{config}")
+    steps = ("migrate up", "users add NAME --role administer", "doctor", "run")
+    return [f"orderwright {step}{config}" for step in steps]
 
 
 def _given_values(cli: Cli) -> Values:

@@ -87,4 +87,7 @@ def _check(name: str, choice: str, settings: Settings) -> ServiceHealth:
             warning = provider.warning(AdapterContext(settings, exit_stack)) if provider else ""
     except OrderwrightError as error:
         return ServiceHealth(name, choice, error=str(error))
-    return ServiceHealth(name, choice, remark=f"{service_mode} mode" if service_mode else "", warning=warning)
+    remark = f"{service_mode} mode" if service_mode else ""
+    if provider and provider.is_simulated(settings):
+        remark += ", simulated on this host"
+    return ServiceHealth(name, choice, remark=remark, warning=warning)

@@ -76,7 +76,9 @@ def test_a_new_server_ships_its_first_order(tmp_path):
         assert ".backup" in shell(f"pg_backupcluster {version} main list")
         findings = {row["check"]: row for row in json.loads(shell(f"{ORDERWRIGHT} doctor --json"))}
         assert [row for row in findings.values() if row["state"] != "ok"] == []
-        assert all("test mode" in findings[f"{name} service"]["why"] for name in ("payment", "carrier"))
+        assert findings["payment service"]["why"] == "stripe test mode, simulated on this host"
+        assert findings["simulated services"]["why"] == "payment"
+        assert "test mode" in findings["carrier service"]["why"]
 
         payment = ship_first_order(sandbox)
         link = link_in_shipping_email(sandbox)
@@ -122,6 +124,8 @@ def go_live(sandbox):
     assert sandbox.run_script("cat /etc/orderwright/master_key").strip() in screen
     [start] = GUIDE.shell_blocks_under("Start")
     *commands, doctor = for_version(start, version).splitlines()
+    suggested = re.findall(r"(?m)^  (.+?)\r?$", screen.partition("Next, run:")[2].replace("NAME", "ada"))
+    assert suggested == [settings.splitlines()[-1], *commands, doctor]
     sandbox.run_script("\n".join(commands), stdin=f"{PASSWORD}\n")
     await_health(sandbox)
     sandbox.run_script(doctor)

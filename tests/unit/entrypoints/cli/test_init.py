@@ -52,7 +52,8 @@ def test_flags_become_a_settings_file_and_secrets_become_private_files(program, 
     assert len(master_key) >= 32
     assert master_key != settings.customer_link_keys.get_secret_value()
     assert not re.search(f"hunter2|{master_key}", path.read_text() + result.out + result.err)
-    assert f"orderwright migrate up --config {path}" in result.err
+    assert "Save master_key and customer_link_keys" in result.err
+    assert f"Next, run:\n  orderwright migrate up --config {path}\n" in result.err
 
 
 def test_a_named_group_may_read_the_files(program, tmp_path):
