@@ -1,4 +1,4 @@
-"""Evaluate the alert rules with promtool, using their real thresholds and durations."""
+"""Evaluate the alert rules, with their real thresholds and durations, and dashboard queries with promtool."""
 
 import json
 import re
@@ -6,7 +6,7 @@ import re
 import pytest
 
 from tests.kit.servers.prometheus import promtool
-from tests.system.deploy.monitoring_files import DEPLOY, RULES, RULES_FILE
+from tests.system.deploy.monitoring_files import DASHBOARD_QUERIES, DEPLOY, RULES, RULES_FILE
 
 HEALTHY = {"database_up": 1} | {f'process_ready{{role="{role}"}}': 1 for role in ("worker", "relay", "projector")}
 DELAYED = {'oldest_due_job_age_seconds{step="label",service="carrier"}': 400}
@@ -65,6 +65,30 @@ def test_each_problem_fires_exactly_one_alert(tmp_path):
         tests.append({"name": str(changes), "interval": "1m", "input_series": series, "promql_expr_test": checks})
     file = tmp_path / "tests.yml"
     file.write_text(json.dumps({"rule_files": [str(RULES_FILE)], "evaluation_interval": "10m", "tests": tests}))
+    promtool("test", "rules", file)
+
+
+@pytest.mark.process
+def test_the_cpu_and_memory_panels_show_each_process_once(tmp_path):
+    values = {
+        'orderwright_process_ready{instance="a",role="worker"}': "1",
+        'orderwright_process_ready{instance="a",role="relay"}': "0",
+        'orderwright_process_ready{instance="b",role="worker"}': "1",
+        'process_cpu_seconds_total{instance="a"}': "0+120",
+        'process_cpu_seconds_total{instance="b"}': "0+60",
+        'process_resident_memory_bytes{instance="a"}': "2",
+        'process_resident_memory_bytes{instance="b"}': "1",
+    }
+    series = [{"series": name, "values": f"{value}x10"} for name, value in values.items()]
+    samples = [
+        {"labels": '{instance="a",role="run"}', "value": 2},
+        {"labels": '{instance="b",role="worker"}', "value": 1},
+    ]
+    queries = [query for query in DASHBOARD_QUERIES if re.search("process_(cpu|resident)", query)]
+    assert len(queries) == 2
+    checks = [{"expr": query, "eval_time": "10m", "exp_samples": samples} for query in queries]
+    file = tmp_path / "tests.yml"
+    file.write_text(json.dumps({"tests": [{"interval": "1m", "input_series": series, "promql_expr_test": checks}]}))
     promtool("test", "rules", file)
 
 
