@@ -473,6 +473,32 @@ def test_old_secret_signs_only_during_the_overlap_and_secrets_are_encrypted(webh
         Webhook(second).verify(*receiver.requests[1])
 
 
+def test_a_running_sender_stops_using_a_replaced_secret_after_one_second(shop, webhooks):
+    """The test takes the place of the main loop, so the pause that each poll returns passes at once."""
+    receiver = webhooks.add("order.accepted")
+    sender = webhooks.sender
+    try:
+        pause_s = sender._poll()
+        [with_old_secret] = sender._threads.values()
+        shop.place("A")
+        await_that(lambda: receiver.types("A"))
+        secret = webhooks.manager.rotate_secret(1, timedelta(0), actor="test")
+
+        assert pause_s <= 1
+        sender._poll()
+        await_that(lambda: not with_old_secret.is_alive())
+
+        shop.place("B")
+        sender._poll()
+        await_that(lambda: len(receiver.accepted) == 2)
+    finally:
+        sender.stop()
+    assert sender.run()  # only waits for the endpoint's thread
+    assert Webhook(secret).verify(*receiver.accepted[1])["data"]["order_id"] == "B"
+    with pytest.raises(WebhookVerificationError):
+        Webhook(receiver.secret).verify(*receiver.accepted[1])
+
+
 def test_endpoint_is_managed_with_the_cli(shop, database, monkeypatch):
     monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
 
