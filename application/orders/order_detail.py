@@ -51,8 +51,8 @@ class OrderEvent:
 class OrderDetail:
     """An order with its events, jobs and status.
 
-    `unpaid` lists the parcels that shipped without payment, until the order is closed. `stall` is set if the order is
-    waiting for stock allocation and allocation has stalled.
+    `unpaid` lists the parcels that shipped without payment. A closed order has one if the charge for its surplus
+    failed. `stall` is set if the order is waiting for stock allocation and allocation has stalled.
     """
 
     summary: OrderSummary
@@ -150,7 +150,7 @@ class OrderDetailQuery:
             jobs = [_with_message(job, view, keys) for job in jobs]
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
-        unpaid = unpaid_parcel_numbers(view) if summary.outcome is None else []
+        unpaid = unpaid_parcel_numbers(view)
         stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
         if stall and order_id not in stall.orders:
             stall = None

@@ -6,9 +6,10 @@ from typing import Any
 import pytest
 
 from orderwright.application.commands.result import EffectChanged
+from orderwright.application.shipping.commands import ShipParcel
 from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.outside import BuyLabel
+from orderwright.domain.outside import BuyLabel, PaymentDeclined
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
 from tests.kit.postgres.projections import catch_up
@@ -146,6 +147,23 @@ def test_removed_units_that_left_are_reported_and_charged(
     assert "Resolve payment" in packer.page("/order/o1").text
     assert "try to charge EUR 30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
     settle(shop, lambda view: view.payment.captured_total() == 4499)
+
+
+def test_a_closed_order_offers_to_resolve_a_declined_charge(shop: PostgresPipeline, packer: Browser, database: str):
+    packer.submit("/order/o1", "/cancel/o1", scope="all", reason="customer")
+    settle(shop, lambda view: view.order.closed)
+    shop.handler.execute(ShipParcel("o1", parcel=1), actor="ada")
+    shop.world.services.payments.authorize = lambda _request: PaymentDeclined(code="insufficient_funds", hard=False)
+    packer.submit("/order/o1", "/collect/o1")
+    settle(shop, lambda view: view.payment.declined)
+    catch_up(database)
+    page = packer.page("/order/o1").text
+    assert "Shipped but not paid" in page
+    assert "Resolve payment" in page
+    packer.submit("/order/o1", "/collect/o1", resolution="written_off")
+    page = packer.page("/order/o1").text
+    assert "Shipped but not paid" not in page
+    assert "Resolve payment" not in page
 
 
 def test_a_cancelled_parcel_that_left_is_taken_back(shop: PostgresPipeline, packer: Browser, database: str) -> None:
