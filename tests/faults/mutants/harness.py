@@ -199,7 +199,7 @@ class Harness:
             if self._connection is None:
                 self._connection = psycopg.connect(self.dsn, autocommit=True, connect_timeout=10)
             cursor = self._connection.execute(query.encode(), values or None)
-            return cursor.fetchall() if cursor.description else []
+            return cursor.fetchall() if cursor.description is not None else []
 
     def count(self, kind: str, stream: str = "%") -> int:
         """Count the events of one type in the streams that match a LIKE pattern."""

@@ -73,7 +73,7 @@ def run(program: Program, command: str, **environment: str) -> ProcessResult:
 def execute(dsn: str, statement: str) -> list[tuple[Any, ...]]:
     with psycopg.connect(dsn, autocommit=True) as connection:
         cursor = connection.execute(statement.encode())
-        return cursor.fetchall() if cursor.description else []
+        return cursor.fetchall() if cursor.description is not None else []
 
 
 def count_events(dsn: str, event_type: str) -> int:

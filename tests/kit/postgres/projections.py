@@ -26,7 +26,7 @@ def catch_up(dsn: str, *, page: int = 4000, models: list[Any] | None = None) -> 
 def execute(dsn: str, statement: str, *arguments: object) -> list[tuple[Any, ...]]:
     with psycopg.connect(dsn, autocommit=True) as connection:
         cursor = connection.execute(statement.encode(), arguments or None)
-        return cursor.fetchall() if cursor.description else []
+        return cursor.fetchall() if cursor.description is not None else []
 
 
 def tables(dsn: str) -> dict[str, list[tuple[Any, ...]]]:

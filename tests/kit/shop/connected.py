@@ -62,7 +62,7 @@ class ConnectedShop:
     def sql(self, statement, url=None):
         with connect(url or self.url, application="test") as connection:
             result = connection.execute(statement)
-            return result.fetchall() if result.description else []
+            return result.fetchall() if result.description is not None else []
 
     def advance(self, seconds):
         self._offset += timedelta(seconds=seconds)

@@ -96,7 +96,7 @@ class FaultyPostgres(_FaultMixin, PostgresStore):
     def sql(self, statement: str, *arguments: Any) -> list[tuple[Any, ...]]:
         with psycopg.connect(self._dsn, autocommit=True) as connection:
             cursor = connection.execute(statement.encode(), arguments)
-            return cursor.fetchall() if cursor.description else []
+            return cursor.fetchall() if cursor.description is not None else []
 
 
 class FaultyMemory(_FaultMixin, MemoryStore):

@@ -20,7 +20,7 @@ OUTBOX = Page("docs/how-to/submit-orders.md")
 def execute(dsn, statement, *parameters):
     with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.RawCursor) as connection:
         cursor = connection.execute(statement, parameters or None)
-        return cursor.fetchall() if cursor.description else None
+        return cursor.fetchall() if cursor.description is not None else None
 
 
 def await_closed(dsn, count):

@@ -26,7 +26,7 @@ HIDE_WAL_POSITION = """
 def execute(dsn, statement):
     with psycopg.connect(dsn, autocommit=True) as connection:
         cursor = connection.execute(statement)
-        return cursor.fetchone() if cursor.description else None
+        return cursor.fetchone() if cursor.description is not None else None
 
 
 def problems(program):

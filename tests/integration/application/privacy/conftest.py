@@ -97,7 +97,7 @@ class Site:
     def sql(self, statement):
         with psycopg.connect(self.database) as connection:
             cursor = connection.execute(statement)
-            return cursor.fetchall() if cursor.description else []
+            return cursor.fetchall() if cursor.description is not None else []
 
     def backup(self):
         copy = contextmanager(self._server._database)(template=conninfo_to_dict(self.database)["dbname"])

@@ -37,7 +37,7 @@ SESSIONS = (
 def run(dsn: str, statement: LiteralString | sql.Composed, *values: object) -> list[tuple[object, ...]]:
     with psycopg.connect(dsn, autocommit=True) as connection:
         cursor = connection.execute(statement, values)
-        return cursor.fetchall() if cursor.description else []
+        return cursor.fetchall() if cursor.description is not None else []
 
 
 @contextmanager
