@@ -92,7 +92,7 @@ def _unknown_outcome_advice(record: DeadLetterRecord, job: JobKey, view: OrderVi
     )
 
 
-_CAPTURED_AT_CHECKOUT = "  If your checkout captured the payment immediately, add --taken.\n"
+_CAPTURED_AT_CHECKOUT = "  If your checkout captured the payment immediately, add --captured.\n"
 _UNKNOWN_OUTCOME = """The outcome of the {step}{about} for order {order} is unknown: \
 the request was sent, but no valid response arrived.{key}
 - If it happened, {did}. Look it up at the external service and record it:

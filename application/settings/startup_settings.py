@@ -186,7 +186,7 @@ class Settings(BaseModel):
         None, description="one or more streaming replicas, used for lists and read model queries"
     )
     replica_lag_s: Seconds = Field(10.0, description="maximum replication lag at which a replica is still used")
-    replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach the --at-least position")
+    replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach --min-position")
     projections: tuple[Annotated[str, Field(pattern=f"^{FACTORY}$")], ...] = Field(
         (), description="custom projections, each as module:Class"
     )

@@ -113,7 +113,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
         cli.echo(warning)
     if any(row.lines for row in rows) and not (key or dry_run):
         raise Usage(
-            "--key (or --command-id) is required when the CSV file lists individual order lines to cancel. Pass an "
+            "--key is required when the CSV file lists individual order lines to cancel. Pass an "
             "idempotency key, such as ticket-17, so that a rerun does not cancel additional units"
         )
     with cli.runtime() as runtime:

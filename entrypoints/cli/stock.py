@@ -174,7 +174,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         checked_id(key, "--key")
     elif file is not None and not dry_run:
         raise Usage(
-            "--file needs --key (or --command-id). Pass an idempotency key, such as count-2026-06, so that a rerun "
+            "--file needs --key. Pass an idempotency key, such as count-2026-06, so that a rerun "
             "does not adjust the stock twice"
         )
     with cli.runtime() as runtime:

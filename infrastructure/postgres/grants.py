@@ -78,7 +78,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "restores": (_WRITE, ""),
     "lost_calls": (_WRITE, ""),
     "sealings": ("", ""),  # log of the batches in which personal data in old events was encrypted
-    "watch_notes": (_WRITE, ""),  # alerts that `orderwright watch` has sent, so that a restart does not repeat them
+    "watch_notes": (_WRITE, ""),  # alerts that `orderwright alerts` has sent, so that a restart does not repeat them
     "idempotency_keys": (_ALL, ""),
     "web_openings": (_APPEND, ""),  # audit log of access to personal data and of changes to users, tokens and bundles
     **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),

@@ -1,4 +1,4 @@
--- Alert state and daily statistics for `orderwright watch`.
+-- Alert state and daily statistics for `orderwright alerts`.
 
 -- name: read
 SELECT n.notes::text FROM watch_notes n

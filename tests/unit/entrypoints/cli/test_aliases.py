@@ -1,5 +1,6 @@
 """Former command and option names still work, and are hidden from help."""
 
+import re
 from unittest.mock import MagicMock
 
 import pytest
@@ -7,6 +8,7 @@ import typer.main
 from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
+from tests.kit.paths import ROOT as REPOSITORY
 
 ROOT = typer.main.get_command(app)
 
@@ -46,6 +48,13 @@ def test_former_name_is_equivalent_and_hidden(line, old, new):
     )
     assert f"│ {new} " in result.output
     assert f"│ {old} " not in result.output
+
+
+def test_no_message_advises_a_former_option():
+    former = re.compile(r"--(article|at-least|patience|taken)\b")
+    layers = ("domain", "application", "infrastructure", "workers", "entrypoints")
+    paths = [path for layer in layers for path in (REPOSITORY / layer).rglob("*.py")]
+    assert [path.name for path in paths if former.search(path.read_text(encoding="utf-8"))] == []
 
 
 def test_values_and_current_commands_that_match_an_alias_are_unchanged():
