@@ -237,6 +237,7 @@ class BackorderQueue:
         may_ship_bundle = any(may_be_whole(bundle, name) for bundle in self.bundles() for name in not_reduced)
         if len(stocked) > 1 and (self._has_limited_order(free) or may_ship_bundle):  # it matters where the units are
             return any(effect.freed > 0 for effect in effects.values())
+        # Otherwise only the totals matter: an order gains if the queue lacked units and some were freed.
         was_short = any(effect.was_short for effect in effects.values())
         return was_short and sum(effect.freed for effect in effects.values()) > 0
 

@@ -76,7 +76,7 @@ class Transfer:
                 "wrong",
                 field="delivery",
             )
-        taken = 0 if is_returned else min(quantity, self.unreceived())
+        taken = 0 if is_returned else min(quantity, self.unreceived())  # returned units are no longer in transit
         doubtful = set[str]()  # the warehouses whose stock may now include units twice
         if self.found[warehouse]:
             doubtful.add(warehouse)

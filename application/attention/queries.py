@@ -176,14 +176,14 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         actions = (Action(ActionName.SHOW_DEAD_LETTER, number=dead_letter),)
     elif kind is Kind.DISCARDED:
         problem = f"Could not {describe_step(row.step, row.subject)}, and the failure was discarded"
-    elif kind is Kind.UNKNOWN_SKU and row.subject:
+    elif kind is Kind.UNKNOWN_SKU and row.subject:  # a backordered SKU, not an assumed download
         item = unknown_sku_item(row.order_id, row.subject, suppliers.get(row.subject, ""))
         problem = item.problem
         advice = item.action
         actions = item.actions
-    elif kind is Kind.STOCK_CHECK and not row.order_id:
+    elif kind is Kind.STOCK_CHECK and not row.order_id:  # a count that a transfer requested
         warehouse, sku = warehouse_and_sku(row.subject)
-        delivery = row.problem
+        delivery = row.problem  # for this kind, the query returns the delivery ID in that column
         problem = f"The stock of {decode_id(sku)} at {warehouse} may be too high after transfer {delivery}"
         advice = "Count the SKU there, because some units of the transfer may have been booked twice."
         actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)

@@ -103,6 +103,7 @@ class CommandHandler:
         view, history = self._load(encode_id(command.order_id))
         earlier = find_earlier(command, key, history)
         linked = read_replacements(self.store, view) if command.links_replacements else {}
+        # A repeated request must name the same orders as the first one, so it gets the order as it was then.
         if named := sorted(command.linked_orders(earlier.before if earlier else view)):
             linked |= {other.order_id: other for other in read_views(self.store, named)}
         context = CommandContext(

@@ -134,7 +134,7 @@ def _require_current(transaction: Transaction, book: StockBook, plans: Iterable[
 
 
 def _incoming_changes(stream: str, before: stocks.Stock, after: stocks.Stock) -> Iterator[IncomingChange]:
-    if before.incoming is after.incoming:
+    if before.incoming is after.incoming:  # the ledger replaces this mapping on every change
         return
     warehouse, sku = warehouse_and_sku(stream)
     for name in sorted({*before.incoming, *after.incoming}):

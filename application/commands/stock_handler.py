@@ -50,7 +50,7 @@ class StockHandler:
         missing = self._not_booked(parts)
         if not missing:
             return duplicate, ()
-        is_delayed = isinstance(command, StockCommand) and command.delays_allocation
+        is_delayed = isinstance(command, StockCommand) and command.delays_allocation  # a batch awaits no further SKU
         delay = self.policy.consolidation_window if is_delayed else timedelta(0)
         try:
             booking = self._book(missing, delay, expect)

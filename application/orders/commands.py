@@ -211,7 +211,7 @@ class ReleaseOrder(OrderCommand):
     name: str | None = None
 
     def validate(self) -> dict[str, object]:
-        if self.name is not None and not is_valid_name(str(self.name).lower()):
+        if self.name is not None and not is_valid_name(str(self.name).lower()):  # also `OTHER` and `OTHER-2`
             raise CommandRefused(f"must be {NAME_FORMAT}", field="name")
         return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
 
@@ -279,7 +279,7 @@ class ChangeAddress(OrderCommand):
         return on_order(view, change)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        person = _key_store(context).decrypt_person(earlier.after.placed.person)
+        person = _key_store(context).decrypt_person(earlier.after.placed.person)  # None after an erasure
         return person is None or person.ship_to == self.address
 
 
@@ -294,6 +294,7 @@ def with_address(view: OrderView, address: Address, context: CommandContext) -> 
     if person.ship_to == address:
         return None
     moved = msgspec.structs.replace(person, ship_to=address)
+    # A dry run must not encrypt, because that can store a new key.
     return wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store)
 
 

@@ -167,7 +167,7 @@ class EditOrder(OrderCommand):
         pending = after.order.editing
         if not pending:
             return ""
-        packed = packing_notice(after, () if pending.lines else pending.units)
+        packed = packing_notice(after, () if pending.lines else pending.units)  # added lines can join any parcel
         awaited = "the parcels have stopped"
         if edits.payment_must_wait(after):
             awaited = "the risk check, any fraud hold and any custom step before `authorize` allow its payment"

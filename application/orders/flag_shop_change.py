@@ -66,6 +66,7 @@ class FlagShopChange(OrderCommand):
         return event.change is self.change and self._revision_hash(earlier.before, context) in {"", event.revision}
 
     def _revision_hash(self, view: OrderView, context: CommandContext) -> str:
+        """Hash the revision with the customer's key. The empty result without either one matches any earlier hash."""
         owner = view.placed.person.owner
         key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
         return key.digest(ascii(self.revision))[:16] if key else ""

@@ -45,7 +45,7 @@ class OrderListQuery:
         def next_page(models: query_interface.ReadModels) -> list[query_interface.ListedOrder]:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
-        needed_models = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
+        needed_models = ["order_summary", "overview"] if criteria.sku else ["order_summary"]  # `overview` has the SKUs
         needed_models += ["attention", "stock_levels"] if criteria.stuck else []
         while limit:
             page = self.models.query(next_page, models=needed_models, at_least=at_least)

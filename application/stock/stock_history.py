@@ -38,7 +38,7 @@ def stock_as_of(
             ledgers[key].apply(recorded.event)
             updated[key] = recorded.recorded_at
             if isinstance(recorded.event, BookingEvent) and not isinstance(recorded.event, StockCounted):
-                booked.add(key)
+                booked.add(key)  # a count makes a SKU known only through its adjustment
             totals[key].update(movements(recorded.event))
     for key in sorted(updated):
         stock = ledgers[key].stock()

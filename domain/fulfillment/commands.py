@@ -70,7 +70,7 @@ class Create(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class TakeOut(FulfillmentCommand, frozen=True, kw_only=True):
-    """Remove cancelled units from the parcel. At least one unit must remain."""
+    """Remove cancelled units from the parcel. To remove all of them, the caller uses `StandDown` instead."""
 
     units: tuple[Units, ...]
     at: datetime
@@ -341,7 +341,7 @@ class RecordDelivered(FulfillmentCommand, frozen=True, kw_only=True):
 
     def decide(self, parcel: Fulfillment) -> Events:
         _require_shipped(parcel)
-        if parcel.delivered or parcel.undelivered:
+        if parcel.delivered or parcel.undelivered:  # the first outcome stays until an operator corrects it
             return []
         return [events.Delivered(at=self.at)]
 
@@ -354,7 +354,7 @@ class RecordUndelivered(FulfillmentCommand, frozen=True, kw_only=True):
 
     def decide(self, parcel: Fulfillment) -> Events:
         _require_shipped(parcel)
-        if parcel.delivered or parcel.undelivered:
+        if parcel.delivered or parcel.undelivered:  # the first outcome stays until an operator corrects it
             return []
         return [events.Undelivered(fate=self.fate, at=self.at)]
 

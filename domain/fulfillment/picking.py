@@ -24,7 +24,7 @@ class StartPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
         commands.require_not_cancelled(parcel)
         ordinal = parcel.picks + 1
         key = commands.call_key(parcel, f"pick:{ordinal}")
-        address = self.address if parcel.buys_label() else 0
+        address = self.address if parcel.buys_label() else 0  # otherwise `LabelStarted` records it
         return [events.PickStarted(key=key, ordinal=ordinal, due=self.due, at=self.at, address=address)]
 
 

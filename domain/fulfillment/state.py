@@ -84,7 +84,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     last_units: tuple[Units, ...] = ()  # the contents just before the parcel was emptied or cancelled
 
     # Units that left against the plan
-    sent: tuple[Units, ...] = ()  # those of `removed` that left anyway
+    sent: tuple[Units, ...] = ()  # those of `removed` that left anyway; schema 1 of `SentAnyway` names none
     sent_report: events.SentAnyway | None = None  # the first report of that
     sent_anyway: bool = False  # the parcel left although it is cancelled
     accepted: events.ShipmentAccepted | None = None  # the units that left were accepted as the parcel's shipment
@@ -139,6 +139,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
         left_with_label = self.sent_report is not None and self.sent_report.tracking == self.tracking
+        # Schema 1 of `SentAnyway` leaves `sent` empty. Its releases refunded even a used label, so its orders still do.
         was_used_despite_cancellation = self.sent_anyway and self.sent and left_with_label
         if self.label_refund or was_used_despite_cancellation:
             return ""

@@ -134,7 +134,7 @@ class PlanFulfillment(OrderCommand, frozen=True, kw_only=True):
         existing_ids = {assignment.fulfillment_id for assignment in order.assignments}
         planned_ids = {assignment.fulfillment_id for assignment in self.assignments}
         same_shortage = not self.missing and self.backorders == order.backorders
-        if order.plans > 0 and same_shortage and planned_ids <= existing_ids:
+        if order.plans > 0 and same_shortage and planned_ids <= existing_ids:  # the plan is a repetition
             return []
         if planned_ids & existing_ids:
             raise CommandRefused(
@@ -353,7 +353,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         for line, quantity in sorted(requested.items()):
             if quantity > cancellable[line]:
                 raise CommandRefused(_quantity_error(order.placed, line, cancellable[line]), field="line")
-        if order.cancelling and order.is_ending():
+        if order.cancelling and order.is_ending():  # the pending cancellation already includes all units
             return []
         require_whole(order.placed.bundles, self.units)
         if requested == cancellable:

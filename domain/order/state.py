@@ -166,7 +166,7 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
         case events.HoldPlaced():
             return _apply_hold(order, event)
         case events.HoldReleased():
-            released = event.name or event.reason
+            released = event.name or event.reason  # releasing `NO_WAREHOUSE` tries all warehouses again
             holds = {name: hold for name, hold in order.holds.items() if name != released}
             excluded = () if event.reason is events.HoldReason.NO_WAREHOUSE else order.excluded
             return replace(order, holds=holds, planned_at=None, excluded=excluded)
@@ -174,7 +174,7 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
             return _recount(_apply_plan(order, event))
         case events.CancellationRequested():
             cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
-            return cancelling if event.units else replace(cancelling, holds={})
+            return cancelling if event.units else replace(cancelling, holds={})  # a full one ends all holds
         case events.CancellationRefused():
             return replace(order, cancelling=None, cancelling_units=())
         case events.LinesCancelled():
@@ -238,7 +238,7 @@ def _apply_plan(order: Order, event: events.FulfillmentPlanned) -> Order:
         short_since=short_since if is_short else None,
         assignments=order.assignments + event.assignments,
         backorders=event.backorders,
-        awaits_added_units=order.awaits_added_units and not is_short,
+        awaits_added_units=order.awaits_added_units and not is_short,  # only `delays_parcels` waits for backorders
     )
 
 
@@ -372,5 +372,5 @@ def _apply_address_change(order: Order, event: events.ShippingAddressChanged) ->
         placed=replace(order.placed, person=event.person, country=event.country),
         former_people=(*order.former_people, order.placed.person),
         address=order.address + 1,
-        risk=None,
+        risk=None,  # the new address needs its own assessment
     )

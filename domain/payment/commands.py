@@ -57,7 +57,7 @@ class StartAuthorization(PaymentCommand, frozen=True, kw_only=True):
         is_authorized = payment.authorized is not None and not payment.lapsed
         if payment.open or is_authorized:
             return []
-        if payment.declined == "hard" and payment.authorized is None:
+        if payment.declined == "hard" and payment.authorized is None:  # a hard decline of a renewal is not final
             raise CommandRefused("the card was permanently declined, so the payment cannot be authorized again")
         ordinal = payment.authorizations + 1
         key = f"{self.order_id}:auth:{ordinal}"

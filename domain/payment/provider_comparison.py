@@ -33,7 +33,7 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
             amount=dispute.amount,
             reason=dispute.reason,
             lost=dispute.lost,
-            refund=dispute.refund if dispute.refund in known_refunds else "",
+            refund=dispute.refund if dispute.refund in known_refunds else "",  # else the dispute counts instead
             at=now,
         )
         yield from command.decide(payment)
@@ -69,7 +69,7 @@ def captures_and_voids(
     extra = state.captured.amount - payment.captured_on(state.reference)
     if extra < 0:  # the provider's state is out of date
         return
-    is_current_authorization = state.reference == payment.reference and not payment.taken
+    is_current_authorization = state.reference == payment.reference and not payment.taken  # not a prepayment
     remainder = payment.remainder() if is_current_authorization else 0
     if extra:
         yield events.CapturedExternally(

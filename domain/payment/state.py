@@ -460,7 +460,7 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
             codes = {**payment.decline_codes, payment.authorizations: event.code}
             return replace(payment, open=None, declined=event.kind, decline_codes=codes)
         case events.AuthorizationExpiring():
-            return replace(payment, lapsed=True, declined=None)
+            return replace(payment, lapsed=True, declined=None)  # a new attempt follows
         case events.CaptureFailed():
             failed = {**payment.capture_failed, event.fulfillment_id: event.code}
             return replace(payment, open=None, capture_failed=failed)

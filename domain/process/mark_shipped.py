@@ -191,7 +191,9 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     is_changing = order.cancelling or order.editing or order.awaits_added_units
     is_blocked = order.holds or is_changing or failures(view, context.policy)
 
-    if remaining == parcel.units and not parcel.pick:  # it left with only units that had been removed from it
+    left_with_only_removed_units = remaining == parcel.units
+    is_at_service = bool(parcel.pick)  # a warehouse service could still ship it, so `SplitOff` refuses to empty it
+    if left_with_only_removed_units and not is_at_service:
         changes = on_fulfillment(view, number, fulfillments.StandDown(reason="left with other units", at=context.now))
     else:
         changes = on_fulfillment(view, number, fulfillments.SplitOff(units=remaining, at=context.now))

@@ -13,6 +13,7 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.order.state import outcome_of
+from orderwright.domain.process.core import ordinals
 from orderwright.domain.process.core.jobs import (
     AUTHORIZATION,
     EDIT,
@@ -24,32 +25,17 @@ from orderwright.domain.process.core.jobs import (
     Step,
 )
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.ordinals import (
-    ReturnEmail,
-    Template,
-    email_ordinal,
-    parse_email,
-    ready_email_ordinal,
-    return_email_ordinal,
-)
+from orderwright.domain.process.core.ordinals import ReturnEmail, Template
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks, is_stalled
 from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
 from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.payments import timing
 from orderwright.domain.process.payments.balance import refunds_due
 from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
-from orderwright.domain.process.payments.timing import (
-    awaits_capture,
-    capture_awaits_last_parcel,
-    ended_unseen,
-    first_authorization_due,
-    release_date,
-    sync_ordinal,
-    to_capture,
-)
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping.label_check_scheduling import (
     awaits_reallocation,
@@ -107,12 +93,12 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
         check = _job(view, Step.RECOVER, 0, recovery.checks + 1)
         return frozenset([check, *(job for job in jobs if _stays_queued_during_recovery(view, job.key))])
     if payment.needs_sync():
-        sync = _job(view, Step.SYNC, 0, sync_ordinal(view))
+        sync = _job(view, Step.SYNC, 0, timing.sync_ordinal(view))
         return frozenset([sync, *(job for job in jobs if not _waits_for_sync(view, job.key))])
     if _held_before_first_read(view, policy):
-        return jobs | {_job(view, Step.SYNC, 0, sync_ordinal(view))}
+        return jobs | {_job(view, Step.SYNC, 0, timing.sync_ordinal(view))}
     if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
-        return jobs | {_job(view, Step.SYNC, 0, sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
+        return jobs | {_job(view, Step.SYNC, 0, timing.sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
     return jobs
 
 
@@ -149,7 +135,7 @@ def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
         return False
     if key.step in {Step.CAPTURE, Step.REFUND} or (key.step, key.part) == (Step.EXPIRE, AUTHORIZATION):
         # The provider enforces the limits of these, so a dead-lettered sync need not let the authorization expire.
-        return (Step.SYNC, 0, sync_ordinal(view)) not in failed
+        return (Step.SYNC, 0, timing.sync_ordinal(view)) not in failed
     if key.step is Step.ALLOCATE:
         return not view.order.plans  # the first allocation delivers the digital lines
     if key.step is Step.CANCEL:
@@ -179,8 +165,8 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         part = fulfillment_number(payment.open.fulfillment_id)
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
-    for number in to_capture(view):
-        if capture_awaits_last_parcel(view) or capture_awaits_review(view):
+    for number in timing.to_capture(view):
+        if timing.capture_awaits_last_parcel(view) or capture_awaits_review(view):
             due = payment.last_call(policy.authorization_margin)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
         else:
@@ -193,7 +179,7 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     is_all_paid = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
-        if is_all_paid or (payment.lapsed and not handing_over):
+        if is_all_paid or (payment.lapsed and not handing_over):  # a departing parcel may still be captured
             yield _job(view, Step.VOID, 0, payment.voids + 1)
     elif is_all_paid and _has_money_to_return(view):
         if any(refunds_due(view)):  # approving a refund sends no void, so it gets its own ordinal
@@ -238,7 +224,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """Yield the order-level jobs: the cancellation, the hold timers, or the steps up to allocation."""
     order = view.order
     payment = view.payment
-    if order.closed:  # only goods that were accepted later can be unpaid, and no hold can stop repeated declines
+    if order.closed:  # only accepted surplus can be unpaid; after a decline, an operator must ask for a new attempt
         if payment.lapsed and payment.declined is None and _needs_reauthorization(view):
             yield from _reauthorization_jobs(view)
     elif owed_surplus(view):
@@ -252,7 +238,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _edit_jobs(view, order.editing.number)
     elif order.holds:
         yield from _hold_jobs(view)
-    elif ended_unseen(view, policy):  # cancelled before its checkout payment was read, which this step does
+    elif timing.ended_unseen(view, policy):  # cancelled before its checkout payment was read, which this step does
         yield _job(view, Step.AUTHORIZE)
     else:
         yield from _planning_jobs(view, policy)
@@ -311,7 +297,7 @@ def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a new authorization once the lapsed one is used up or voided, or its void was rejected."""
     payment = view.payment
     if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-        yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
+        yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, timing.release_date(view))
 
 
 def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -319,7 +305,7 @@ def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
     if view.order.is_incomplete() and _awaits_parcel_call(view):
         return
     checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
-    yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, release_date(view))]
+    yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, timing.release_date(view))]
 
 
 def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -359,11 +345,12 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif not order.to_plan():
         return
     elif blocks(view, "authorize" if payment.authorized is None else "allocate"):
-        if is_stalled(view, "allocate"):
+        if is_stalled(view, "allocate"):  # during a step that ends soon, the order keeps its reserved stock
             yield from _backorder_pause_jobs(view)
     elif payment.authorized is None:
         if payment.open is None:
-            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
+            due = timing.first_authorization_due(view, policy)
+            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, due)
     elif order.planned_at is None or (order.unplanned() and not order.waits()):
         yield from _allocation_jobs(view)
     else:
@@ -391,7 +378,7 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
         if parcel.open:
             job_of = _warehouse_job if parcel.open in {"pick", "stand_down"} else _job
             yield job_of(view, Step(parcel.open), number, parcel.open_ordinal())
-            if parcel.under_way():
+            if parcel.under_way():  # the pending call only refunds an unused label
                 yield _job(view, Step.DELIVER, number)
         elif parcel.stood_down or parcel.handed_over:
             yield from _follow_up_jobs(view, number, parcel)
@@ -399,8 +386,8 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield _picking_job(view, number, parcel)
         elif not (blocked or blocks(view, "dispatch", number)):
             job = _dispatch_job(view, number, parcel)
-            waits_for_capture = job.key.step in _DISPATCH_STEPS and view.payment.one_capture and awaits_capture(view)
-            if not waits_for_capture:
+            needs_own_authorization = job.key.step in _DISPATCH_STEPS and view.payment.one_capture
+            if not (needs_own_authorization and timing.awaits_capture(view)):
                 yield job
 
 
@@ -474,18 +461,19 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
     emails = [
         (number, Template.SHIPPED)
         for number, parcel in parcels
-        if parcel.handed_over and (parcel.tracking or parcel.buys_label())
+        if parcel.handed_over and (parcel.tracking or parcel.buys_label())  # not a download or a pickup
     ]
     emails += [(n, _ready_email(view, parcel)) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
     placed = view.order.placed
     if placed is not None and placed.letters:
         emails += _optional_emails(view, placed.letters)
     if cancellations := view.order.cancellations:
-        emails += [(0, email_ordinal(Template.CANCELLED, number)) for number in range(1, cancellations + 1)]
+        emails += [(0, ordinals.email_ordinal(Template.CANCELLED, number)) for number in range(1, cancellations + 1)]
     if refunds := view.payment.refunds:
-        emails += [(0, email_ordinal(Template.REFUNDED, n)) for n, refund in refunds.items() if refund.is_done()]
+        paid = [number for number, refund in refunds.items() if refund.is_done()]
+        emails += [(0, ordinals.email_ordinal(Template.REFUNDED, number)) for number in paid]
     if HoldReason.AWAITING_PAYMENT in view.order.holds and view.payment.declined:
-        emails.append((0, email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
+        emails.append((0, ordinals.email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:
         emails += _return_emails(view)
     if view.order.edits:
@@ -500,7 +488,7 @@ def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
     """Return the email's ordinal. A parcel that is prepared again after an edit changed it gets a new email."""
     applied = sum(edit.status == "applied" for edit in view.order.edits)
     times_prepared_again = max(0, parcel.times_ready - 1)
-    return ready_email_ordinal(min(applied, times_prepared_again))
+    return ordinals.ready_email_ordinal(min(applied, times_prepared_again))
 
 
 def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
@@ -509,7 +497,7 @@ def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tu
     if not (read and read.shop_sends_emails):
         return emails
     own = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
-    return [(part, ordinal) for part, ordinal in emails if parse_email(ordinal).template in own]
+    return [(part, ordinal) for part, ordinal in emails if ordinals.parse_email(ordinal).template in own]
 
 
 def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:
@@ -522,7 +510,7 @@ def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Itera
 def _edit_emails(view: OrderView) -> Iterator[tuple[int, int]]:
     for edit in view.order.edits:
         if edit.request.notify and edit.status == "applied":
-            yield 0, email_ordinal(Template.EDITED, edit.request.number)
+            yield 0, ordinals.email_ordinal(Template.EDITED, edit.request.number)
 
 
 def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
@@ -536,7 +524,7 @@ def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
             ReturnEmail.RETURN_LABEL: item.label.purchased and item.outstanding(),
             ReturnEmail.REPLACEMENT_CREATED: item.settlement and item.settlement.replacement_id,
         }
-        yield from ((0, return_email_ordinal(number, email)) for email in ReturnEmail if applies[email])
+        yield from ((0, ordinals.return_email_ordinal(number, email)) for email in ReturnEmail if applies[email])
 
 
 def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
@@ -546,9 +534,9 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     """
     order = view.order
     payment = view.payment
-    if order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy) or _was_never_assessed(view):
+    if order.cancelling or order.to_plan() or payment.open or timing.ended_unseen(view, policy):
         return
-    if order.editing or payment.unsettled_surcharges():
+    if _was_never_assessed(view) or order.editing or payment.unsettled_surcharges():
         return
     if order.closed and not _has_wrong_outcome(view):
         return

@@ -60,7 +60,7 @@ class Return(Struct, frozen=True, kw_only=True):
 
     def reserved(self) -> Counter[int]:
         """Return the shipped quantities that no other return may include. Ending a return frees what never arrived."""
-        if self.claim:
+        if self.claim:  # one without a parcel is for cancelled replacement units, which never shipped
             return by_line(self.claim.units if self.claim.parcel else ())
         return by_line(self.opened.units) if self.is_open() else self.received()
 

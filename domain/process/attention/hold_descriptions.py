@@ -71,6 +71,7 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     holds = view.order.holds
     value = value_remaining(view).amount
     reason = holds[name].reason if name == holds[name].reason else None
+    # A release by reason ends all unnamed holds with that reason, so it is advised only if there is no other.
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
@@ -101,14 +102,14 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         correct = Action(ActionName.CHANGE_ADDRESS, view.order_id)
         advice = "Cancel the order." if view.is_erased else "Correct the address, or cancel the order."
         return advice, (correct, *cancel, override)
-    if reason is HoldReason.NO_WAREHOUSE and not funding(view, value).unpaid:
-        advice = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
-        return advice, (release, *cancel)
     if reason is HoldReason.RECOVERY:
         return _recovery_advice(view, release)
-    if reason is HoldReason.SHIPPING_LABEL and not funding(view, value).unpaid:
+    unpaid = funding(view, value).unpaid  # a warning about goods that would ship unpaid precedes the advice to release
+    if reason is HoldReason.NO_WAREHOUSE and not unpaid:
+        advice = "Fix the cause or add stock, then release the order to try all warehouses again. Or cancel the order."
+        return advice, (release, *cancel)
+    if reason is HoldReason.SHIPPING_LABEL and not unpaid:
         return _label_advice(view, release)
-    unpaid = funding(view, value).unpaid
     if unpaid and cancel:
         advice = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
         return advice, (*cancel, override)
@@ -196,7 +197,7 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     if_left = "If goods have left, report them as shipped."
     if view.order.to_plan():
         if_left += " If no parcel has them, first repeat their stock deliveries and run `orderwright recover` again."
-    if view.payment.can_collect_nothing() or view.payment.recovered_refunds:
+    if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a sign of a lost cancellation
         advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
         return advice, (*reports, cancel, release)
     advice = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
@@ -225,7 +226,7 @@ def _unrecorded_shipment_advice(view: OrderView, shipped: list[int], unshipped: 
 def _lost_paid_edit(view: OrderView) -> int:
     """Return the number of an edit that a restore removed and whose payment is kept and still unused, or 0."""
     for edit in reversed(view.order.edits):
-        if edit.status == "applied":
+        if edit.status == "applied":  # it counts as the repetition of any earlier lost edit
             break
         number = edit.request.number
         is_lost = edit.refusal is not None and edit.refusal.reason == "lost"

@@ -188,7 +188,7 @@ def external_call(changes: Changes, request: outside.Request, since: datetime | 
     """Build the result for an external call.
 
     If `changes` records the start of a new call, the worker sends the request directly. If the call was started
-    earlier, at `since`, the worker looks up its status first.
+    earlier, at `since`, the worker looks up its status first. Without `since`, the call's key never expires.
     """
     if changes or since is None:
         return StepResult(changes=changes, request=request, inquire=not changes)

@@ -91,6 +91,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
     """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0.
 
     The events do not show that the customer's data was erased, so only the queries that give advice set `is_erased`.
+    A rule then changes only its words, because `after_erasure` removes the actions that need the customer's data.
     """
 
     order_id: str

@@ -118,6 +118,7 @@ def plan(
             bundles, key=lambda b: sum(bundles_in_stock(b.components, w.id, available) for w in warehouses)
         )
     parcels, remaining = _assign_greedily(demand, available, warehouses, bundles)
+    # Two parcels cannot be improved, because the greedy choice finds a warehouse that has everything.
     combination = _smaller_combination(len(parcels), demand, available, warehouses) if len(parcels) > 2 else ()
     if combination:
         fewer, rest = _assign_greedily(demand, available, combination, bundles)
@@ -157,12 +158,8 @@ def _by_sku(demand: Sequence[Units]) -> Counter[str]:
 def _backorders(demand: Sequence[Units], warehouse: str, missing: Sequence[Units]) -> tuple[Backorder, ...]:
     """Backorder the missing units. Other lines only get a queue position, so their stock stays available."""
     shortfall = {units.line: units.quantity for units in missing}
-    return tuple(
-        Backorder(
-            warehouse=warehouse, units=Units(line=units.line, sku=units.sku, quantity=shortfall.get(units.line, 0))
-        )
-        for units in demand
-    )
+    backordered = [Units(line=units.line, sku=units.sku, quantity=shortfall.get(units.line, 0)) for units in demand]
+    return tuple(Backorder(warehouse=warehouse, units=units) for units in backordered)
 
 
 def _assign_greedily(

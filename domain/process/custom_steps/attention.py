@@ -15,16 +15,13 @@ def stopped_step_items(view: OrderView) -> Iterator[Item]:
             outcome = "timed out" if run.status == "timed_out" else "was refused"
             names = (ActionName.RETRY_STEP, ActionName.COMPLETE_STEP, ActionName.SKIP_STEP)
             or_cancel = ", or cancel the order" if view.can_cancel() else ""
+            key = progress.step_key(view, task)
+            actions = [Action(name, view.order_id, step=task.step.name, parcel=task.parcel, item=key) for name in names]
             yield Item(
                 kind=Kind.CUSTOM_STEP,
                 key=f"step-{task.step.name}-{task.parcel}-{run.number}-{run.status}",
                 tag=f"step {task.label} {run.status.replace('_', ' ')}",
                 problem=f"The step {task.label} {outcome}" + (f": {run.reason}" if run.reason else ""),
                 action=f"Fix the cause and run the step again. You can also complete or skip it{or_cancel}.",
-                actions=tuple(
-                    Action(
-                        name, view.order_id, step=task.step.name, parcel=task.parcel, item=progress.step_key(view, task)
-                    )
-                    for name in names
-                ),
+                actions=tuple(actions),
             )

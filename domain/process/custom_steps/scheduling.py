@@ -59,4 +59,5 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool, has_owed_surplus
         return False
     if order.risk is None and view.has_unshipped_goods():
         return False
+    # A step before `allocate` follows the authorization, unless the order is already past that point.
     return point != "allocate" or payment.authorized is not None or order.plans > 0

@@ -55,7 +55,7 @@ def begin_custom(view: OrderView, key: JobKey, context: Context) -> StepResult:
         country=view.placed.country,
         units=progress.units_of(view, task.parcel),
         deadline=None if step.timeout_s is None else context.now + timedelta(seconds=step.timeout_s),
-        total=view.placed.total if view.order.original else None,
+        total=view.placed.total if view.order.original else None,  # stored only after an edit
         at=context.now,
     )
     changes = () if run.started else record(view, started)

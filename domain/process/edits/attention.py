@@ -30,7 +30,7 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         elif request.paid_by:
             advice += f" Pay back the {due} that you have collected for the edit."
             to_pay_back = view.money(request.due)
-        elif request.token and not (surcharge or edit.refusal.code):
+        elif request.token and not (surcharge or edit.refusal.code):  # the edit never tried its payment
             advice += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
         yield Item(
             kind=Kind.EDIT,
@@ -51,7 +51,7 @@ def assumed_download_items(view: OrderView) -> Iterator[Item]:
     for sku in sorted(swapped_in - downloads):
         key = f"download-{sku}"
         is_undelivered = any(units.sku == sku for units in open_units(view.order, view.handed_over()))
-        can_edit = is_undelivered and not all(line.digital for line in lines)
+        can_edit = is_undelivered and not all(line.digital for line in lines)  # an order of downloads cannot ship
         remedy = "remove its line and add the SKU" if can_edit else "send it with a separate order"
         yield Item(
             kind=Kind.UNKNOWN_SKU,

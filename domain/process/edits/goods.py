@@ -136,6 +136,7 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     event = editing.apply(view.order, edit, view.handed_over(), context.now)
     edited = replace(view, order=orders.evolve(view.order, event))
     needed = allocation.split_physical_and_digital(edited.order)[0]
+    # Only a bundle takes new stock now. Without one, no demand is passed, which skips the shop's warehouse rule.
     warehouses = allocation.candidate_warehouses(edited, needed if edit.bundles else (), context)
     remaining = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     available = _available(edited, edit, warehouses, context)
@@ -154,7 +155,7 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
         if contents := add_units(rest, change.after + change.added):
             reduced.append(replace(assignment, units=contents))
     available.update({key: quantity for key, quantity in released.items() if key in available})
-    out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()
+    out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()  # `parcels_to_repack` has none
     tracked = [key for key, _ in available.most_common() if not context.policy.setup_of(key[0]).untracked]
     kept = {assignment.fulfillment_id for assignment in reduced}
     event = replace(

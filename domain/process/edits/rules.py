@@ -23,7 +23,7 @@ _FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
 def revision(view: OrderView) -> int:
     """Return a number that grows when the order's goods or address change or a parcel leaves, and at no other time."""
     order = view.order
-    edits = len(order.edits) + sum(edit.status != "pending" for edit in order.edits)
+    edits = len(order.edits) + sum(edit.status != "pending" for edit in order.edits)  # requests and outcomes
     departures = sum(parcel.has_left() for parcel in view.fulfillments.values())
     return 1 + edits + order.cancellations + order.address + departures
 

@@ -54,7 +54,7 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
     """Yield the open fraud alerts on shipped goods, and an unverified payment that a cancellation cannot refund."""
     payment = view.payment
     for number, (reference, alert) in enumerate(payment.fraud_alerts.items(), 1):
-        if alert.outcome or not view.handed_over():
+        if alert.outcome or not view.handed_over():  # until goods ship, the alert's hold is listed instead
             continue
         key = f"fraud-{number}"
         problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"

@@ -36,7 +36,7 @@ def money_owed(view: OrderView) -> list[Item]:
     items += _debt(view, "external_refund", failed - beyond_overpaid, cause, advice)
 
     read = view.process.shop.last_read
-    if read and read.is_unpaid:
+    if read and read.is_unpaid:  # the shop has received nothing that it could pay back
         return items
     payers = "the customer" if read else " / ".join(part.by for part in view.placed.settled)
     outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
@@ -95,7 +95,7 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     if debt == "overpayment":
         actions += (Action(ActionName.REFUND_AMOUNT, view.order_id, amount=amount),)
     wait = wait_for_payment(view)
-    if wait and debt != "outside":
+    if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
         advice, actions = wait
     yield Item(
         kind=Kind.MONEY_OWED,
@@ -130,11 +130,8 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
         amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
         cause = f"refund {number} failed ({codes[0]})"
         if replaced:
-            how = (
-                "returned by the provider or a lost dispute"
-                if view.payment.taken_back()
-                else "refunded at the provider"
-            )
+            has_lost_dispute = view.payment.taken_back()
+            how = "returned by the provider or a lost dispute" if has_lost_dispute else "refunded at the provider"
             cause += f", but {format_money(unpaid - amount)} of it was {how}"
         settle = Action(ActionName.SETTLE, view.order_id, item=f"refund-{number}", amount=amount)
         advice, actions = _failed_refund_advice(view, settle, number, is_replaced=replaced > 0)

@@ -78,13 +78,14 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
             amount = price(view, units, shipping_amount) - deduction - already_paid
         else:
             amount = at_gateway + elsewhere
-        if at_gateway < amount <= at_gateway + elsewhere:
+        if at_gateway < amount <= at_gateway + elsewhere:  # a higher amount is refused below
             owed = amount - at_gateway
             amount = at_gateway
     else:
         amount -= already_paid
     if already_paid and amount + owed <= 0:
         return ()
+    # `PromiseRefund` refuses an amount above `most_refundable`, with its own explanation.
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
         limit = Money(amount=refund_limit(view), currency=placed.total.currency)
         raise CommandRefused(

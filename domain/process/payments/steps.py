@@ -152,7 +152,7 @@ def conclude_authorize(view: OrderView, key: JobKey, response: outside.Answer, c
             changes = on_payment(view, payments.RecordDeclined(code=code, hard=hard, at=now))
             if changes and _can_hold(view):
                 changes += _after_decline(view, response, context)
-            needs_sync = response.available is not None
+            needs_sync = response.available is not None  # the checkout has authorized another amount
         case _:
             raise unexpected_response(key, response)
     if changes and needs_sync:
@@ -175,7 +175,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
         return ()
     total = capture_amounts.value_ordered(view)
     matches_order = pending.is_covered_by(amount) and amount.amount <= total.amount
-    if matches_order and not view.payment.captured_on(reference):
+    if matches_order and not view.payment.captured_on(reference):  # a recorded capture must not count twice
         prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
         return on_payment(view, prepaid)
     code = AMOUNT_MISMATCH if amount.currency == total.currency else "currency_mismatch"
@@ -224,7 +224,7 @@ def expires_too_soon(view: OrderView, context: Context) -> bool:
     With a single-capture gateway, it is unusable after the first capture.
     """
     payment = view.payment
-    if payment.taken:
+    if payment.taken:  # a prepayment does not expire
         return False
     if payment.remainder() > 0 and payment.drawn_on and (payment.one_capture or context.policy.one_capture):
         return True

@@ -6,7 +6,6 @@ A change can put the order on hold or release the order from a hold.
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
-from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
@@ -14,16 +13,15 @@ from orderwright.domain.outside import PaymentState
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.payment.surcharge import capture_without_call
-from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
+from orderwright.domain.process.core.context import Changes, on_order
+from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
-from orderwright.domain.streams import order_stream, payment_stream
+from orderwright.domain.streams import payment_stream
 from orderwright.domain.values import Money
 
 
-def compare(
-    view: OrderView, states: Mapping[str, PaymentState], now: datetime
-) -> tuple[tuple[str, tuple[OrderStreamEvent, ...]], ...]:
+def compare(view: OrderView, states: Mapping[str, PaymentState], now: datetime) -> Changes:
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
     before = view.payment
     stream = payment_stream(view.order_id)
@@ -47,9 +45,7 @@ def compare(
     for reason, note in _holds(view, before, events, _payments_of_edits(view, states)):
         commands.append(PlaceHold(reason=reason, note=note, by="payment", at=now))
     commands += fraud_alerts.hold_changes(view, events, now)
-    holds = tuple(orders.DECIDER.decide_all(commands, view.order))
-    changes = ((stream, tuple(events)),)
-    return (*changes, (order_stream(view.order_id), holds)) if holds else changes
+    return ((stream, tuple(events)), *on_order(view, *commands))
 
 
 def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool) -> bool:

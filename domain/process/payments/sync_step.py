@@ -83,13 +83,13 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
             since = view.fulfillments[key.part].picking_since or context.now
             checked_at = max(since, payment.synced_at or since)
             return not payment.sync_requested and context.now - checked_at >= LIST_RECHECK
-        case Step.AUTHORIZE:
+        case Step.AUTHORIZE:  # the customer may have paid since an earlier attempt, or with an earlier token
             return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
-        case Step.EXPIRE:
+        case Step.EXPIRE:  # the customer may have paid since the decline, and then the order must not be cancelled
             return key.part != AUTHORIZATION and payment.declined is not None
-        case Step.VOID:
+        case Step.VOID:  # staff who cancel an order may also have voided, captured or refunded its payment
             return bool(order.cancelled) and payment.remainder() > 0
-        case Step.CLOSE:
+        case Step.CLOSE:  # each of these can leave an unused checkout payment, which must be returned
             return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
         case Step.SURCHARGE:
             return key.ordinal == 1  # the amount depends on the money held

@@ -55,7 +55,7 @@ def to_capture(view: OrderView) -> Iterator[int]:
             yield number  # needs no authorization
             continue
         if key in payment.capture_failed and (retry_blocked or payment.lapsed):
-            continue
+            continue  # a rejected capture waits for an operator, or for the new authorization
         if payment.lapsed and payment.remainder() == 0:
             continue  # shipped while the authorization was being replaced
         if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):

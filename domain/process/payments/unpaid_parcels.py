@@ -35,6 +35,7 @@ def unpaid_parcel_numbers(view: OrderView) -> list[int]:
 
 def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
     """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
+    # Releasing the hold repeats a declined authorization. A closed order has no hold, so `always` clears its decline.
     is_declined_after_closing = bool(view.order.closed and view.payment.declined)
     changes = on_payment(view, payments.AskAgain(at=now, always=is_declined_after_closing))
     if not unpaid_parcel_numbers(view):

@@ -62,7 +62,7 @@ def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Se
     may_plan = response.unverifiable or response.manual_labels or view.placed.service is Service.PICK_UP
     if not (response.calls or response.shipped or may_plan):
         return set()
-    if not view.has_unshipped_goods():
+    if not view.has_unshipped_goods():  # only a cancelled parcel can have left unrecorded
         return set().union(*(parcel_stock(view, n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
     skus = {line.sku for line in view.placed.lines if not line.digital}
     streams = {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
@@ -104,6 +104,7 @@ def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.Lo
     """Add the doubts that a lack of evidence leaves. If goods may have shipped, plan the parcels for staff to report."""
     unverifiable = list(_gaps_in_evidence(draft.view, response, draft.context))
     is_repeated_check = HoldReason.RECOVERY in before.order.holds
+    # With other doubts, the plan waits for a repeated check, so that staff can first repeat the lost changes.
     is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, draft.context)
     may_have_shipped = unverifiable or before.process.recovery.shipped
     if may_have_shipped and is_ready:
@@ -185,7 +186,7 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     # With a single capture, the order waits for its last parcel before it captures.
     captures_later = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
     if outstanding_value(view).amount and not (payment.taken or captures_later):
-        return False
+        return False  # a capture would have followed the shipment
     needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
     may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
     return needs_no_label or response.manual_labels or may_have_label

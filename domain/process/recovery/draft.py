@@ -8,10 +8,10 @@ from orderwright.domain import outside
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process.core.context import Changes, Context, StreamEvent
+from orderwright.domain.process.core.context import Changes, Context, StreamEvent, after
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.streams import order_id_of, parcel_of_key
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.streams import parcel_of_key
 
 _STEPS = {
     "auth": Step.AUTHORIZE,
@@ -104,10 +104,8 @@ class Draft:
         return replace(self, calls=list(self.calls), changes=list(self.changes), doubts=list(self.doubts))
 
     def apply(self, changes: Changes) -> None:
-        for stream, events in changes:
-            self.changes.append((stream, events))
-            if order_id_of(stream):
-                self.view = extend(self.view, stream, events)  # type: ignore[arg-type]
+        self.changes.extend(changes)
+        self.view = after(self.view, changes)
 
     def apply_without_holds(self, changes: Changes) -> None:
         """Apply a step's result without the hold after a rejection, which an operator may have resolved since."""

@@ -122,7 +122,7 @@ def create_parcels_to_report(view: OrderView, context: Context) -> Changes:
     has_stock = all(stream in context.stock for stream in stock_to_allocate(view, context.warehouses))
     is_blocked = order.holds.keys() - {HoldReason.RECOVERY} or order.cancelling
     _, digital = split_physical_and_digital(order)
-    if is_blocked or digital or not (order.to_plan() and has_stock):
+    if is_blocked or digital or not (order.to_plan() and has_stock):  # a plan would deliver the `digital` lines
         return ()
     release = on_order(view, ReleaseHold(reason=HoldReason.RECOVERY, note="", by="recovery", at=context.now))
     savepoint = context.stock.savepoint()
@@ -140,6 +140,7 @@ def record_shipment(view: OrderView, number: int, context: Context, tracking: st
     parcel_id = fulfillment_id(view.order_id, number)
     if tracking or parcel.tracking or not parcel.needs_label():
         return departures.record_shipped(view, number, context, by="recovery", tracking=tracking, carrier=carrier)
+    # `record_shipped` would refuse a parcel that needs a label and has no tracking number.
     handed_over = fulfillments.HandedOver(key=f"{parcel_id}:shipped", scan_id="", at=context.now)
     deductions = departures.deduct_allocated(view, number, context)
     return ((fulfillment_stream(view.order_id, number), (handed_over,)), *deductions)
@@ -208,6 +209,7 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
     if pending:
         _conclude(draft, pending)
     elif parcel.open and (paid or any(draft.of_step(step, number) for step in _CONCLUDE)):
+        # The provider does not know the pending call, but it has later ones, so that call had no effect.
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
     while call := _next_call(draft, number):
         draft.apply(((fulfillment_stream(draft.view.order_id, number), (_start_event(draft, call),)),))

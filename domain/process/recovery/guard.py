@@ -39,7 +39,7 @@ def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult 
     """Return a result that keeps the job from starting, or None if the order is safe to process."""
     restore = context.restore
     recovery = view.process.recovery
-    if restore is None or key.step in {Step.RECOVER, Step.NOTIFY}:
+    if restore is None or key.step in {Step.RECOVER, Step.NOTIFY}:  # an email moves neither money nor goods
         return None
     if recovery.requested_at:
         waited = context.now - recovery.requested_at

@@ -95,6 +95,7 @@ def return_items(view: OrderView) -> Iterator[Item]:
 
 
 def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
+    """Ask what the customer gets instead. After an erasure, `after_erasure` drops `resend`, which needs the address."""
     if owed := eligibility.cancelled_replacement_units(view):
         names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
         refund, resend, close = (Action(name, view.order_id) for name in names)

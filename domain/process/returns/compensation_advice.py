@@ -33,8 +33,9 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
     words = "Refund it." if view.is_erased else "Refund or reship it."
     is_paid = not quantities - refundable_units(view)  # no unit is left once the refundable ones are subtracted
-    may_be_refunded = view.returns.link or earlier_refunds.unitemized(view) or earlier_refunds.refunded_in_shop(view)
-    if is_paid and not may_be_refunded:
+    # Only a claim, not a plain refund, can use the payment of a replaced order or allow for an earlier refund.
+    needs_claim = view.returns.link or earlier_refunds.unitemized(view) or earlier_refunds.refunded_in_shop(view)
+    if is_paid and not needs_claim:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
         refund = replace(reship, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")
@@ -54,7 +55,7 @@ def _with_restocking(
     """
     parcel = view.fulfillments[number]
     if parcel.undelivered != "returned" or parcel.is_untracked() or charged_but_lacking(view, number):
-        return words, actions
+        return words, actions  # no goods are back, their stock is not counted, or the box lacked some of them
     offers = []
     for action in actions:
         if action.name is ActionName.DISMISS:
@@ -141,7 +142,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         return f"{words} {_DEDUCT}", (deduct, refund_in_full, resend_in_full)
     if earlier_refunds.refunded_in_shop(view):
         return f"{words} {_CHECK_SHOP}", (show, refund_in_full, resend_in_full)
-    if view.returns.link:
+    if view.returns.link:  # only staff can tell whether the original goods were captured
         return words, (refund, resend, replace(close, when=Condition.NOT_CAPTURED))
     return words, (refund, resend)
 

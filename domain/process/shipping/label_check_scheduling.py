@@ -40,7 +40,7 @@ def final_check_ordinal(view: OrderView, number: int) -> int | None:
     if not parcel.voidable or parcel.open or parcel.has_left():
         return None
     if (parcel.picking or parcel.stood_down) and not awaits_reallocation(view, number):
-        return None
+        return None  # a pick is cancelled before the check, and a cancelled parcel has nothing left to stop
     ordinal = final_label_check_ordinal(view.versions[order_stream(view.order_id)])
     return None if _is_finished(view, number, ordinal) else ordinal
 

@@ -40,6 +40,7 @@ from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
+from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.stock.allocation import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, add_units
@@ -170,7 +171,7 @@ def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, contex
     match response.status:
         case "picking":
             since = parcel.picking_since or context.now
-            return StepResult(again_after=_poll_interval(context.now - since))
+            return StepResult(again_after=tracking_interval(context.now - since, POLL_INTERVALS))
         case "shipped":
             changes = record_shipped(
                 view, key.part, context, tracking=response.tracking, carrier=response.carrier, by=WAREHOUSE
@@ -179,14 +180,6 @@ def conclude_ship(view: OrderView, key: JobKey, response: outside.Answer, contex
         case "short":
             withdrawn = fulfillments.WithdrawPick(at=context.now)
             return StepResult(changes=_apply_reported_shortage(view, key.part, response.missing, withdrawn, context))
-
-
-def _poll_interval(waiting: timedelta) -> timedelta:
-    """Return the polling interval, which grows after at most 20 polls until it reaches the last one."""
-    for interval in POLL_INTERVALS:
-        if waiting < interval * 20:
-            return interval
-    return POLL_INTERVALS[-1]
 
 
 def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResult:

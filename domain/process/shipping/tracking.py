@@ -4,6 +4,7 @@ For a shipped parcel, the step tracks the delivery. For a parcel that is not yet
 whether the label was scanned or voided.
 """
 
+from collections.abc import Sequence
 from datetime import timedelta
 
 from orderwright.domain import fulfillment as fulfillments
@@ -82,12 +83,12 @@ def _may_have_left_with_old_label(
     return was_relabeled and is_overdue and response.status in {"in_transit", "voided"} and not response.scanned
 
 
-def tracking_interval(in_transit: timedelta) -> timedelta:
+def tracking_interval(waited: timedelta, intervals: Sequence[timedelta] = TRACKING_INTERVALS) -> timedelta:
     """Return the polling interval, which grows after at most 20 polls until it reaches the last one."""
-    for interval in TRACKING_INTERVALS:
-        if in_transit < interval * 20:
+    for interval in intervals:
+        if waited < interval * 20:
             return interval
-    return TRACKING_INTERVALS[-1]
+    return intervals[-1]
 
 
 def stock_to_ship(view: OrderView, number: int) -> set[str]:

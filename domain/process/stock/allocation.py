@@ -221,7 +221,7 @@ def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Cont
         stores = [warehouse for warehouse in context.warehouses if not policy.setup_of(warehouse.id).is_external()]
         return [store for store in stores if store.id == placed.pickup_at] if placed.pickup_at else stores[:1]
     warehouses = warehouse_selection.rank_warehouses(context.warehouses, placed.country)
-    if pickup:
+    if pickup:  # the default warehouse service prepares it
         warehouses = [warehouse for warehouse in warehouses if not policy.setup_of(warehouse.id).own_service]
     return policy.warehouse_rule(view.order, warehouses) if demand and policy.warehouse_rule else warehouses
 
@@ -491,7 +491,7 @@ def _claims(
     claims = {}
     for stream, missing in _by_stream(backorders).items():
         sku = warehouse_and_sku(stream)[1]
-        needs_no_stock = sku in dropshipped and sku not in bundles
+        needs_no_stock = sku in dropshipped and sku not in bundles  # the supplier may lack a bundle's other parts
         quantity = missing if needs_no_stock else needed.get(sku, missing)
         claim = stocks.Claim(
             since=places.get(sku, last_place),
