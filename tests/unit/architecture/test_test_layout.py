@@ -1,6 +1,7 @@
 """Keep the tests independent of each other. They share code only through support modules."""
 
 import ast
+import re
 from functools import cache
 
 from tests.kit.paths import ROOT
@@ -55,3 +56,31 @@ def test_the_folders_of_unit_and_integration_tests_mirror_the_source():
     folders = {path.parent for path in MODULES if path.parts[0] in {"unit", "integration"}}
     mirrored = {"/".join(folder.parts[1:]) for folder in folders} - {"architecture"}
     assert [name for name in sorted(mirrored) if not (ROOT / name).is_dir() and not (TESTS / name).is_dir()] == []
+
+
+def further_tests():
+    """Return the paths in the guide's table "Further tests": those of the source, and those of the tests."""
+    table = (TESTS / "README.md").read_text(encoding="utf-8").partition("| Further tests |")[2].partition("\n\n")[0]
+    paths = re.findall(r"`(\w+/[^`]+)`", table)
+    tests = {path for path in paths if path.partition("/")[0] in FOLDERS}
+    return {ROOT / path for path in paths if path not in tests}, {TESTS / path for path in tests}
+
+
+def test_the_guide_names_only_existing_paths():
+    sources, tests = further_tests()
+    assert [path for path in sorted(sources | tests) if not path.exists()] == []
+
+
+def test_the_guide_leads_to_tests_for_every_module_of_domain_and_application():
+    listed, _ = further_tests()
+
+    def has_tests(module):
+        folder = module.parent.relative_to(ROOT)
+        is_top_level = len(folder.parts) == 1
+        pattern = f"test_{module.stem}.py" if is_top_level else "test_*.py"
+        mirrored = [path for tier in ("unit", "integration") for path in (TESTS / tier / folder).glob(pattern)]
+        subject = TESTS / "features" / (module.stem if is_top_level else folder.name)
+        return mirrored or subject.is_dir() or listed & {module, *module.parents}
+
+    modules = [path for layer in ("domain", "application") for path in (ROOT / layer).rglob("[!_]*.py")]
+    assert [module for module in modules if not has_tests(module)] == []
