@@ -1,6 +1,7 @@
 """Static checks of docker-compose.yml and the Dockerfile, and tests of the setup scripts. Docker is not required."""
 
 import importlib.util
+import os
 import re
 import secrets
 import subprocess
@@ -203,8 +204,9 @@ def test_image_has_a_numeric_user_health_check_and_pinned_dependencies() -> None
 def test_every_copy_source_exists_in_a_fresh_clone() -> None:
     """A glob may match nothing, but BuildKit requires the directory before it (moby/buildkit#2933)."""
     listing = subprocess.run(["git", "ls-files"], cwd=ROOT, capture_output=True, text=True, check=False)
-    if listing.returncode:
+    if listing.returncode and os.environ.get("CI") != "true":
         pytest.skip("this copy has no Git index")
+    listing.check_returncode()
     files = [Path(name) for name in listing.stdout.splitlines()]
     tracked = {path for file in files for path in (file, *file.parents)}
     for sources in re.findall(r"^COPY (?!--from)(.*) \S+$", (ROOT / "Dockerfile").read_text(), re.MULTILINE):

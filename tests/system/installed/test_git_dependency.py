@@ -12,7 +12,9 @@ from tests.kit.paths import ROOT
 SYSTEM_PYTHON = "/usr/bin/python3"
 
 
-@pytest.mark.skipif(not (ROOT / ".git").exists(), reason="this copy has no Git history")
+@pytest.mark.skipif(
+    not (ROOT / ".git").exists() and os.environ.get("CI") != "true", reason="this copy has no Git history"
+)
 def test_the_system_pip_installs_the_documented_requirement(tmp_path):
     """To stay offline, the build backend and the dependencies come from the test environment."""
     [requirement] = [text for text in Page("docs/how-to/python-client.md").blocks("text") if "git+" in text]
