@@ -17,6 +17,7 @@ from orderwright.domain.process.payments.capture_amounts import (
     unused_credit,
     value_handed_over,
     value_not_cancelled,
+    value_ordered,
     value_paid,
 )
 from orderwright.domain.streams import fulfillment_id
@@ -154,6 +155,18 @@ def returned_overpayment(view: OrderView) -> int:
     return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
 
 
+def _refunded_excess(view: OrderView) -> int:
+    """Return what operators refunded, without naming goods, of the money that exceeds the whole order's total."""
+    refunds = [refund for refund in view.payment.refunds.values() if not refund.automatic]
+    by_amount = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
+    if not by_amount or view.order.edits:  # after an edit, such money may have paid for removed goods
+        return 0
+    total = value_ordered(view)
+    excess = balance(view).received - view.payment.returned_credit(total.currency) - total.amount
+    returned_otherwise = repaid(view) + unexplained_external_refunds(view, total.currency)
+    return max(0, min(by_amount, excess - returned_otherwise))
+
+
 def repaid(view: OrderView) -> int:
     """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
     return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
@@ -176,8 +189,7 @@ def refund_limit(view: OrderView) -> int:
 
 def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
-    if view.order.edits:
-        credit -= returned_overpayment(view)
+    credit -= max(returned_overpayment(view), _refunded_excess(view))
     # A parcel that was settled as "paid elsewhere" may have used an external capture, but not the payment for an edit.
     of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
     external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)

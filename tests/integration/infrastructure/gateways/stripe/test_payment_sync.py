@@ -192,6 +192,43 @@ def test_an_overpayment_is_held_and_then_listed_until_it_is_refunded(shop):
     assert (shop.kept(), balance(shop.view("o1")).overpaid) == (TOTAL, 0)
 
 
+@pytest.mark.parametrize(("lines", "kept"), [({2: 1}, CUPS_AND_SHIPPING), (None, 0)])
+def test_a_refunded_overpayment_is_not_refunded_again_after_a_cancellation(shop, lines, kept):
+    shop.submit(shop.paid(TOTAL + 700, **AUTOMATIC))
+    shop.do(RefundOrder, amount=700)
+    shop.do(ReleaseOrder)
+    preview = shop.handler.execute(CancelOrder("o1", lines=lines), actor="ada", dry_run=True).effect
+    shop.do(CancelOrder, lines=lines)
+    if lines:
+        shop.ship()
+    assert (shop.kept(), preview.refunded.amount) == (kept, TOTAL - kept)
+
+
+@pytest.mark.parametrize(
+    ("overpaid", "at_stripe", "refunded", "goodwill"),
+    [(700, 0, 700, 0), (700, 0, 300, 0), (700, 0, 900, 200), (700, 700, 500, 500), (0, 0, 500, 500)],
+)
+def test_a_refund_between_two_parcels_returns_an_overpayment_first(shop, overpaid, at_stripe, refunded, goodwill):
+    payment = shop.submit(shop.paid(TOTAL + overpaid, **AUTOMATIC))
+    shop.do(ReleaseOrder)
+    shop.do(ShipParcel, lines={1: 3})
+    if at_stripe:
+        refund(shop.account, payment, at_stripe)
+        shop.notify()
+    shop.do(RefundOrder, amount=refunded)
+    shop.do(CancelOrder)
+    assert shop.kept() == CUPS_AND_SHIPPING - goodwill
+
+
+def test_cancelled_goods_that_staff_refunded_before_any_shipment_are_not_refunded_again(shop):
+    capture(shop.account, shop.submit(shop.paid()))
+    shop.notify()
+    shop.do(CancelOrder, lines={2: 1})
+    shop.do(RefundOrder, amount=balance(shop.view("o1")).overpaid)
+    shop.ship()
+    assert shop.kept() == CUPS_AND_SHIPPING
+
+
 @pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
 def test_a_preorder_outlives_its_authorization_and_pays_only_for_what_ships(shop, checkout):
     shop.submit(shop.paid(**checkout), not_before=shop.started + timedelta(days=20))
