@@ -36,6 +36,7 @@ class _Difference:
     add: Counter[str] = field(default_factory=Counter)
     changes: list[str] = field(default_factory=list)
     doubts: list[str] = field(default_factory=list)
+    is_payment_in_doubt: bool = False
 
 
 def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
@@ -56,10 +57,12 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
             _apply(draft, order, difference, options)
         except CommandRefused as refusal:
             difference.doubts.append(describe_refusal(refusal))
+            difference.is_payment_in_doubt = order.refunded > draft.view.process.shop.refunded
     if difference.doubts:
         changes = ", ".join(difference.changes[:10]) or "its lines"
         doubts = list(dict.fromkeys(difference.doubts))
-        draft.conflict(f"the order changed in the shop ({changes}), but {'; '.join(doubts[:3])}")
+        description = f"the order changed in the shop ({changes}), but {'; '.join(doubts[:3])}"
+        draft.conflict(description, is_payment_in_doubt=difference.is_payment_in_doubt)
     return True
 
 
@@ -170,11 +173,17 @@ def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped
     if unshipped and has_new_sku:
         result.doubts.append(f"the SKU {old.sku} is now {new.sku}")
     elif refunded < 0 and excess < 0:
-        result.doubts.append(f"a refund of {sku} was deleted after its units were cancelled")
+        result.doubts.append(
+            f"a refund of {sku} was deleted after its units were cancelled, so they will not ship and no money is listed "
+            "as owed; unless the customer has received that money, repay it at the payment provider"
+        )
+    elif refunded > 0 and added > 0 and unshipped:  # the two would offset each other, although the money is gone
+        result.doubts.append(f"the shop does not show that the added units of {sku} are paid for")
+        result.is_payment_in_doubt = True
     elif added > refunded and excess < 0:
         result.add[new.id] = min(added - refunded, -excess)
     elif to_remove > 0:
-        if added < 0 and shipped > new.quantity:
+        if added < 0 and shipped > new.quantity - new.refunded:
             result.doubts.append(f"{shipped} x {sku} had already shipped")
         elif refunded > 0 and shipped and unshipped:
             result.doubts.append(f"the shop does not say whether shipped or unshipped units of {sku} were refunded")

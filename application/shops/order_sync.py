@@ -23,7 +23,7 @@ from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, parcel_stock
-from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD, ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Money
@@ -224,8 +224,9 @@ def _check_moved_lines(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 
 def _missing_from_shop(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
-    if can_still_ship(draft.view) or (shipments.has_unreported(draft) and draft.last_read.status not in ENDED):
-        draft.conflict("the shop no longer has this order; it was deleted, or lost in a restore", once=True)
+    has_parcel_to_report = shipments.has_unreported(draft) and draft.last_read.status not in ENDED
+    if can_still_ship(draft.view) or has_parcel_to_report or refunds.unsettled_debt(draft.view) > 0:
+        draft.conflict(ORDER_MISSING, once=True)
     return SyncResult(draft.view, draft.changes)
 
 

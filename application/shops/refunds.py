@@ -34,6 +34,9 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     itemized = max(0, order.itemized - shop.itemized)
     if new.amount:
         draft.record(ShopRefundRecorded(amount=new, itemized=itemized, at=now))
+    if _may_repay_twice(draft, order, new.amount):
+        cause = "the shop refunds cancelled goods whose price was already repaid"
+        draft.conflict(cause, is_payment_in_doubt=True)
     _settle(draft, order, new.amount)
     unexplained = shop.refunded + new.amount - draft.new_read.surplus - draft.new_read.explained
     if unexplained > shop.unexplained_refunds():
@@ -48,7 +51,8 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
     """Record the state of the payment, and hold the order and its replacements once for each of the shop's warnings."""
     awaits_last_parcel = can_still_ship(draft.view) and order.collected  # a shop may capture only after it
     is_capture_due = draft.shipped() and not awaits_last_parcel and order.status not in ENDED
-    overpaid = max(0, draft.new_read.surplus - order.refunded)  # before the import, so its refund pays no debt
+    unexplained = max(0, order.refunded - draft.new_read.explained)
+    overpaid = max(0, draft.new_read.surplus - unexplained)  # before the import, so its refund pays no debt
     draft.update_read(
         is_unpaid=not order.collected or order.received == 0,
         uncaptured=order.uncaptured if is_capture_due else 0,
@@ -91,6 +95,27 @@ def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
     draft.update_read(deleted_refunds=deleted)
 
 
+def _may_repay_twice(draft: Draft, order: OrderSnapshot, new_refund: int) -> bool:
+    """Return whether a refund names units that were cancelled and repaid before, while other goods can still ship.
+
+    Staff often record a debt as settled just after they refund it, before the connector has read that refund.
+    """
+    new_money = new_refund + max(0, draft.new_read.pending_refunds - draft.last_read.pending_refunds)
+    if new_money <= max(0, unsettled_debt(draft.view)) + _rounding(draft.view) or not can_still_ship(draft.view):
+        return False
+    settled_at = [event.at for event in draft.context.recorded(MoneyOwedSettled) if event.debt == "outside"]
+    is_refund_earlier = bool(settled_at) and order.updated_at <= settled_at[-1]
+    if is_refund_earlier and draft.last_read.explained < draft.view.process.settled["outside"]:
+        return False
+    kept = Draft(draft.initial, draft.last_read, draft.context).kept()
+    expected = {line.id: line.quantity - line.refunded for line in draft.new_read.lines}
+    for line in draft.last_read.lines:
+        expected_before = line.quantity - line.refunded
+        if expected.get(line.id, 0) < expected_before and kept[line.id] < expected_before:
+            return bool(settled_at)
+    return False
+
+
 def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     """Record the debt that the shop has repaid or will never collect as settled."""
     view = draft.view
@@ -124,14 +149,19 @@ def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     unsettled = unsettled_debt(view)
     refunded = max(0, shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
     explained_before = draft.new_read.explained
-    repaid = min(new_refund, refunded)
+    repaid = min(new_refund, max(0, refunded - explained_before))
+    if unsettled > 0 and abs(unsettled - new_refund) <= _rounding(view):  # it is for the debt, not the overpayment
+        repaid = new_refund
 
     for_unknown_goods = min(refunded - explained_before, shop.refunded - shop.itemized)
     has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _rounding(view)
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
+    has_kept_only_downloads = view.order.is_ending() and not draft.shipped()
     if is_ended_in_shop or is_cancelled_here:
         repaid = max(repaid, min(refunded, debt) - explained_before)
+    elif has_kept_only_downloads:  # an itemized refund may be for a download
+        repaid = max(repaid, min(for_unknown_goods, unsettled))
     elif has_same_value and _was_cancelled_while_in_doubt(draft):
         repaid = max(repaid, for_unknown_goods)
 

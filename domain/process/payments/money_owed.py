@@ -9,6 +9,7 @@ from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.shop_connection import ORDER_MISSING
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
@@ -52,12 +53,15 @@ def _outside_advice(view: OrderView) -> str:
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
+    if any(conflict.description == ORDER_MISSING for conflict in shop.conflicts):
+        return "Check the refunds at the payment provider. Repay only what is still due, then record it as settled."
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
     refunded = format_money(view.money(shop.refunded))
     lowered = format_money(view.money(shop.last_read.unrefundable))
     advice = (
-        f"Refund it in the shop, which has refunded {refunded} so far. If you pay another way, record it as settled."
+        f"Refund it in the shop, which has refunded {refunded} so far, and enter the quantities of the goods that it "
+        "still lists. If you pay another way, record it as settled."
     )
     if any(conflict.is_shipped for conflict in shop.conflicts):
         advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
@@ -66,6 +70,8 @@ def _outside_advice(view: OrderView) -> str:
             f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
             "or by transfer. Refund any rest in the shop, then record it as settled."
         )
+    if shop.last_read.status == "trashed":
+        advice = f"If the order is in the shop's trash by mistake, restore it there. Otherwise: {advice}"
     if any(conflict.is_payment_in_doubt for conflict in shop.conflicts):
         advice = f"Give nothing back that a dispute may return. {advice}"
     if was_imported_unpaid(view):

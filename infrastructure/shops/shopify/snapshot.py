@@ -270,6 +270,9 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
     # Fulfilling a gift card would issue it, which staff may have postponed on purpose.
     virtual = {key: line for key, line in all_lines.items() if not (line.requires_shipping or line.is_gift_card)}
     fulfillable = [] if order.cancelled_at else _assignments(order, lines | virtual, location)
+    has_only_virtual_left = bool(lines) and not shipments and any(each.is_ours for each in fulfillable)
+    if verdict.status == "completed" and has_only_virtual_left:  # no parcel will fulfill them, so staff must
+        verdict = _Verdict("open")
     returned = sum((refund.returned_to(location) for refund in order.refunds), Counter[str]())
     return OrderSnapshot(
         id=numeric_id(order.id),

@@ -246,6 +246,7 @@ def test_an_interrupted_import_of_a_restored_order_is_finished_although_it_is_tr
     shop.fake.delete(order)
     shop.settle()
     assert [(item.order_id, item.amount.amount) for item in shop.items()] == [(f"{order}-2", 2480)]
+    assert "in the shop's trash by mistake, restore it" in shop.items()[0].action
 
 
 @only_woocommerce
@@ -333,3 +334,123 @@ def test_no_amount_is_advised_while_a_hold_in_the_shop_postpones_its_refunds(con
     shop.advance(60)
     shop.settle()
     assert shop.problems(order) == []
+
+
+@pytest.mark.parametrize("first", ["in the shop", "in another way"])
+def test_a_second_refund_of_cancelled_goods_holds_the_other_goods(connect_in_memory, first):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.execute(c.CancelOrder, order, lines={1: 1})
+    shop.work()
+    if first == "in the shop":
+        shop.fake.refund(order, amount=995)
+    else:
+        shop.follow_advice(order, kinds={"money_owed"})
+    shop.settle()
+    shop.advance(60)
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    assert shop.problems(order) == ["The shop refunds cancelled goods whose price was already repaid"]
+    assert shop.view(order).order.holds
+
+
+def test_a_refund_that_staff_record_before_the_connector_reads_it_holds_nothing(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.execute(c.CancelOrder, order, lines={1: 1})
+    shop.work()
+    shop.fake.refund(order, {"CUP": 1})
+    shop.advance(5)
+    shop.follow_advice(order, kinds={"money_owed"})
+    assert shop.view(order).process.settled["outside"] == 995
+    shop.settle()
+    assert shop.problems(order) == []
+
+
+@only_woocommerce
+@pytest.mark.parametrize("quantity", [2, 3])
+def test_a_refund_with_an_unpaid_addition_puts_the_payment_in_doubt(connect_in_memory, quantity):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 1})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.fake.set_quantity(order, "CUP", quantity)
+    shop.settle()
+    shop.follow_advice(order, kinds={"shop_change"})
+    assert shop.unshipped(order) == {}
+    shop.settle()
+    assert "EUR 4.90 is owed to the customer after a cancellation or refund" in shop.problems(order)
+
+
+@only_woocommerce
+def test_an_earlier_refund_counts_when_all_but_a_download_is_cancelled(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    shop.fake.add_product("EBOOK", price=700, stock=None, virtual=True)
+    order = shop.order({"CUP": 2, "EBOOK": 1})
+    shop.fake.refund(order, {"CUP": 1}, with_quantities=False)
+    shop.settle()
+    shop.execute(c.CancelOrder, order)
+    shop.settle()
+    assert [item.amount.amount for item in shop.items(order) if item.kind == "money_owed"] == [1485]
+
+
+@only_woocommerce
+def test_a_unit_that_ships_after_an_edit_of_a_refunded_line_is_listed(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.fake.checkout({"CUP": 3})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    shop.fake.set_quantity(order, "CUP", 2)
+    shop.ship(order)
+    shop.settle()
+    assert any("2 x CUP had already shipped" in problem for problem in shop.problems(order))
+
+
+@only_woocommerce
+def test_a_deleted_refund_of_cancelled_units_says_that_the_customer_may_lack_the_money(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF, poll_s=1)
+    order = shop.order({"CUP": 3})
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    shop.fake.delete_refund(order)
+    shop.advance(2)
+    shop.settle()
+    assert any("unless the customer has received that money, repay it" in each for each in shop.problems(order))
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_no_amount_is_advised_for_an_order_that_was_deleted_with_its_refunds(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.order({"CUP": 2})
+    shop.execute(c.CancelOrder, order)
+    shop.fake.cancel(order)
+    shop.fake.delete(order)
+    shop.advance(90_000)
+    shop.settle()
+    [item] = [item for item in shop.items(order) if item.kind == "money_owed"]
+    assert item.actions[0].amount is None
+    assert item.action.startswith("Check the refunds at the payment provider")
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_the_advised_refund_settles_a_debt_although_the_customer_overpaid_before_the_import(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    order = shop.fake.checkout({"CUP": 2, "TEA": 3})
+    shop.fake.set_quantity(order, "TEA", 0)
+    shop.settle()
+    shop.fake.refund(order, {"CUP": 1})
+    shop.settle()
+    assert shop.problems(order) == []
+    shop.fake.refund(order, amount=1497)
+    shop.settle()
+    assert (shop.problems(order), shop.unshipped(order)) == ([], {"CUP": 1})
+
+
+@pytest.mark.parametrize("platform", ["shopify"])
+def test_an_order_with_only_unfulfilled_virtual_lines_left_is_listed(connect_in_memory):
+    shop = connect_in_memory(settings=STAFF)
+    shop.fake.add_product("EBOOK", price=700, stock=None, virtual=True)
+    order = shop.fake.checkout_authorized({"TEA": 1, "EBOOK": 1})
+    shop.settle()
+    shop.fake.set_quantity(order, "TEA", 0)
+    shop.settle()
+    assert "has no goods left to ship, but is still open" in shop.problems(order)[-1]

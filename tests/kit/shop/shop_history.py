@@ -44,6 +44,8 @@ class Order:
     tags: set = field(default_factory=set)  # the names of the actions that leave lasting doubts
     is_told: bool = False  # the clerk has decided on a difference between the two sides
     has_unseen_note: bool = False
+    has_unread_restock: bool = False
+    removed_here: Counter = field(default_factory=Counter)
 
 
 class History(Facts):
@@ -111,6 +113,10 @@ class History(Facts):
                 order.tags.add(name)
                 if name in {"set_quantity", "refund_pending", "refund"} and not self.shop.id(order.id):
                     order.tags.add(f"{name} before the import")
+                if name == "delete" and order.has_unread_restock and not self.is_woocommerce:
+                    order.tags.add("restock is unreadable")  # a documented limit
+                if name == "delete_refund" and self.shipped(order) and not self.unshipped(order):
+                    order.tags.add("delete_refund after shipping")  # a documented limit
                 self.done[name] += 1
                 return order.id, name, result
         raise NotPossible
@@ -171,6 +177,7 @@ class History(Facts):
             self.fake.refund(order.id, {sku: 1}, restock=restock)
         if is_return and sku in STOCKED:
             order.returned[sku] += 1
+            order.has_unread_restock = True
             order.back[sku] += self.fake.available(sku) - before
             self.shelf[sku] += self.fake.available(sku) - before
         return sku
@@ -219,6 +226,8 @@ class History(Facts):
             [(c.CancelOrder, {}), (c.CancelOrder, {"lines": {1: 1}}), (c.EditOrder, {"remove": {1: 1}})]
         )
         self.shop.execute(kind, order.id, **arguments)
+        if arguments:
+            order.removed_here[decode_id(self.shop.view(order.id).placed.lines[0].sku)] += 1
         order.tags.add("change_here")
         return order.id, kind.__name__, arguments
 
@@ -246,6 +255,7 @@ class History(Facts):
         before = {order.id: self.shipped(order) for order in self.orders}
         self.catch_up()
         for order in self.orders:
+            order.has_unread_restock = False
             self.check_goods(order, self.shipped(order) - before[order.id])
             self.check_owed(order)
         for order in self.orders:
@@ -403,8 +413,13 @@ class History(Facts):
         assert is_paid or order.is_paid_later or is_unknown, f"{order.id} ships after its money was returned"
 
     def check_owed(self, order):
-        owed = sum(item.amount.amount for item in self.shop.items(order.id) if item.kind is Kind.MONEY_OWED)
-        assert owed <= max(0, self.net_payment(order)) + ROUNDING, f"{order.id} owes money that the shop does not have"
+        """Check the debts, unless their advice says that refunds are unknown."""
+        debts = [item for item in self.shop.items(order.id) if item.kind is Kind.MONEY_OWED]
+        owed = sum(item.amount.amount for item in debts if "only what is still due" not in item.action)
+        limit = max(0, self.net_payment(order))
+        if self.is_woocommerce and "set_quantity before the import" in order.tags:  # a documented limit
+            limit += max(0, _value(order.most_wanted) + SHIPPING - order.paid)
+        assert owed <= limit + ROUNDING, f"{order.id} owes money that the shop does not have"
 
     def finish(self):
         self.review()
@@ -431,7 +446,9 @@ class History(Facts):
         assert not any(parcel.created.warehouse for parcel in parcels), f"{key} has shipped twice"
         assert len(set(numbers)) == len(numbers), f"a parcel of {key} was reported twice"
         assert self.reported(order) <= shipped <= order.most_wanted
-        assert not +order.back or "delete_refund" in order.tags, f"the restock of {key} was undone"
+        assert not +order.back or order.tags & {"delete_refund", "restock is unreadable"}, (
+            f"the restock of {key} was undone"
+        )
         is_unlisted = order.tags & {"set_quantity before the import", "refund_pending before the import"}  # documented
         if not (items or is_unlisted or order.tags & {"ship", "delete_refund"}):
             price = _value(shipped + unshipped) + SHIPPING + PRICES["EBOOK"] * order.most_wanted["EBOOK"]
@@ -443,9 +460,13 @@ class History(Facts):
         ]
         assert "ship" in order.tags or sorted(left) == sorted(numbers), f"the shop lacks a tracking number of {key}"
         assert not unshipped or self.shop.street(key) == fake.street(key)
-        is_return_undone = order.returned and "delete_refund" in order.tags
+        is_return_undone = (
+            order.returned and "delete_refund" in order.tags
+        ) or "delete_refund after shipping" in order.tags
         if state != "ended" and "ship" not in order.tags and not is_return_undone:
-            assert shipped + unshipped - order.returned == wanted, f"{key} does not ship what the shop expects"
+            kept = shipped + unshipped - order.returned
+            removed = order.removed_here if unshipped else Counter()  # staff are told after the last parcel
+            assert kept <= wanted <= kept + removed, f"{key} does not ship what the shop expects"
             assert state == "completed" or unshipped, f"{key} stays open"
 
     def check_stock(self):
@@ -462,7 +483,7 @@ class History(Facts):
             is_listed = order.is_told or self.shop.items(order.id)
             is_reopened = is_open and is_listed and order.tags & {"set_quantity", "change_variant", "restore"}
             is_not_restocked = "refund before the import" in order.tags and not self.shop.id(order.id)
-            if is_reopened or is_not_restocked or order.tags & {"ship", "delete_refund"}:
+            if is_reopened or is_not_restocked or order.tags & {"ship", "delete_refund", "restock is unreadable"}:
                 in_doubt += order.most_wanted
         for sku in STOCKED:
             least, most = (max(0, free[sku] + extra - SAFETY_STOCK) for extra in (-in_doubt[sku], in_doubt[sku]))

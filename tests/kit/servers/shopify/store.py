@@ -341,7 +341,8 @@ class Store(FakeShop):
         money = amount + sum(line.variant.price * quantity for line, quantity in lines.items())
         if not 0 < money <= order.refundable:
             raise NotPossible
-        order.forgiven += max(amount - max(-order.outstanding, 0), 0)
+        overpaid = max(order.refundable + order.forgiven - order.total, 0)
+        order.forgiven += max(amount - overpaid, 0)
         removed = []
         for line, quantity in lines.items():
             removed += self._remove_units(order, line, quantity, restock=restock)
