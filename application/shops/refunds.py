@@ -126,7 +126,8 @@ def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     if draft.new_read.is_unpaid and order.status in ENDED:
         amount = debt
     elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
-        amount = max(amount, lowered, debt - _debt(draft.initial))
+        cancelled_now = debt - _debt(draft.initial)  # less than `lowered` if an operator cancelled the goods first
+        amount = max(amount, lowered, cancelled_now)
     if amount and abs(unsettled - amount) <= _rounding(view):
         amount = unsettled
     if order.received:  # the shop cannot owe more than it has kept

@@ -319,7 +319,8 @@ class History(Facts):
         amount = item.amount.amount
         if not item.actions[0].amount:
             delivered = self.kept(order) | (order.most_wanted if "ship" in order.tags else Counter())
-            price = _value(delivered - order.returned) + (SHIPPING if delivered else 0)
+            downloads = PRICES["EBOOK"] * self.fake.wanted(order.id).get("EBOOK", 0)
+            price = _value(delivered - order.returned) + (SHIPPING + downloads if delivered else 0)
             amount = max(0, min(amount, self.net_payment(order) - price))
         order.repaid += amount
         self.trace.append(f"clerk: repays {amount}")
