@@ -12,6 +12,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ORDER_MISSING
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
+from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
@@ -103,6 +104,9 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     wait = wait_for_payment(view)
     if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
         advice, actions = wait
+    elif debt == "overpayment" and _awaits_cancellation_refund(view):
+        advice = "Refund nothing yet, because a worker refunds the cancelled goods when nothing is left to ship."
+        actions = (Action(ActionName.SHOW_ORDER, view.order_id),)
     yield Item(
         kind=Kind.MONEY_OWED,
         key=key,
@@ -113,6 +117,11 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
         amount=amount,
         debt=debt,
     )
+
+
+def _awaits_cancellation_refund(view: OrderView) -> bool:
+    """Return whether a worker will refund cancelled goods later. It would not deduct a refund that staff make now."""
+    return bool(view.order.cancelled) and has_credit(view) and view.has_unshipped_goods()
 
 
 def _failed_refunds(view: OrderView) -> Iterator[Item]:

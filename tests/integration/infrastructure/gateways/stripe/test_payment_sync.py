@@ -22,6 +22,7 @@ from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
 from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.money_owed import money_owed
 from tests.kit.shop.stripe_order import AUTOMATIC, CUPS_AND_SHIPPING, TOTAL, OneOrder, cancel, capture, refund
 
 
@@ -423,3 +424,14 @@ def test_a_preorders_checkout_is_verified_early_only_if_the_gateway_can_sync(sho
     assert bool(shop.view("o1").payment.authorized) == can_sync
     assert [intent["amount_received"] for intent in shop.account.all("payment_intent")] == [0]
     assert not shop.picking()
+
+
+def test_staff_are_not_advised_to_refund_cancelled_goods_that_a_worker_will_refund(shop):
+    capture(shop.account, shop.submit(shop.paid()))
+    shop.notify()
+    shop.do(ShipParcel, lines={2: 1})
+    shop.do(CancelOrder, lines={1: 1})
+    [item] = money_owed(shop.view("o1"))
+    assert item.action.startswith("Refund nothing yet")
+    shop.ship()
+    assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - item.amount.amount, [])
