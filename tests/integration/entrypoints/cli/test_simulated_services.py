@@ -96,7 +96,9 @@ def test_only_simulated_payment_or_shipping_with_a_live_connection_is_forbidden(
     assert gateway({"gateway_url": url, **values}).simulated_services().forbidden == forbidden
 
 
-@pytest.mark.parametrize(("stripe_url", "simulated"), [(STRIPE["stripe_url"], ()), (CLOSED, ("payment",))])
+@pytest.mark.parametrize(
+    ("stripe_url", "simulated"), [(STRIPE["stripe_url"], ()), (CLOSED, ("payment",))], ids=["remote", "loopback"]
+)
 def test_stripe_with_a_test_key_is_simulated_only_on_this_host(stripe_url, simulated):
     values = STRIPE | STAFF | {"stripe_secret_key": "sk_test_madeup", "stripe_url": stripe_url}
     assert gateway(values).simulated_services().simulated == simulated
