@@ -83,8 +83,14 @@ document.addEventListener("input", ({ target }) => {
   const radio = target.closest(".option")?.querySelector("[type=radio]");
   if (radio && (target.type === "checkbox" ? target.checked : target.value)) radio.checked = true;
 });
+document.addEventListener("change", ({ target }) => {
+  // Refuse a large file before the browser uploads it.
+  if (!target.dataset.maxBytes) return;
+  const isTooLarge = target.files[0]?.size > Number(target.dataset.maxBytes);
+  target.setCustomValidity(isTooLarge ? "This file is too large. Split it into smaller files." : "");
+});
 document.addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.target.closest("input, select")) return;
+  if (event.key !== "/" || event.target.closest("input, select, textarea")) return;
   event.preventDefault();
   document.querySelector(".search input")?.focus();
 });
