@@ -8,15 +8,14 @@ import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
-from email.utils import parseaddr
 from importlib.resources import files
 from pathlib import Path
 from string import Formatter
-from typing import NamedTuple
 
 from babel import Locale
 from jinja2 import DictLoader
 
+from orderwright.application.customer_page.branding import Asset, read_logo, shop_name, text_color
 from orderwright.application.customer_page.content import CustomerReturn, Item, OrderContent, Parcel
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
@@ -27,7 +26,6 @@ from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Address, Money
 
 ENGLISH = "en"
-LOGO_TYPES = {".png": "png", ".jpg": "jpeg", ".jpeg": "jpeg", ".webp": "webp", ".svg": "svg+xml"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,27 +42,21 @@ class Access:
     return_reason: str = ""
 
 
-class Asset(NamedTuple):
-    content: bytes
-    media_type: str
-
-
 class PageRenderer:
     """Thread-safe. It renders sample pages on construction, so that an invalid file raises `Misconfigured`."""
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        name, address = parseaddr(settings.mail_from)
-        self._shop = settings.customer_shop_name or name or address.rpartition("@")[2]
+        self._shop = shop_name(settings)
         builtin = {file.name: decode_text(file.read_bytes()) for file in (files(__package__) / "templates").iterdir()}
         custom = _custom_files(settings.customer_templates, builtin)
         self._texts = _texts(builtin, custom)
         self._environment = html_environment(__package__).overlay(loader=DictLoader(builtin | custom))
         color = settings.customer_color
-        styles = f":root {{ --accent: {color}; --on-accent: {_text_color(color)}; }}\n{(builtin | custom)['page.css']}"
+        styles = f":root {{ --accent: {color}; --on-accent: {text_color(color)}; }}\n{(builtin | custom)['page.css']}"
         self.assets = {"page.css": Asset(styles.encode(), "text/css")}
         if settings.customer_logo:
-            self.assets["logo"] = _logo(settings.customer_logo)
+            self.assets["logo"] = read_logo(settings.customer_logo)
         try:
             self._render_samples()
         except Exception as error:  # noqa: BLE001 - a template can raise any exception
@@ -167,19 +159,3 @@ def _texts(*sources: Mapping[str, str]) -> dict[str, dict[str, str]]:
 
 def _fields(text: str) -> set[str]:
     return {field for _, field, _, _ in Formatter().parse(text) if field is not None}
-
-
-def _logo(path: Path) -> Asset:
-    try:
-        return Asset(path.read_bytes(), f"image/{LOGO_TYPES[path.suffix.lower()]}")
-    except KeyError:
-        raise Misconfigured(f"customer_logo: the file name must end with one of {', '.join(LOGO_TYPES)}") from None
-    except OSError as error:
-        raise Misconfigured(f"customer_logo: {error}") from None
-
-
-def _text_color(background: str) -> str:
-    """Return black or white, whichever has the higher WCAG contrast. That is at least 4.5:1 for every color."""
-    channels = (value / 255 for value in bytes.fromhex(background[1:]))
-    red, green, blue = (c / 12.92 if c <= 0.04045 else ((c + 0.055) / 1.055) ** 2.4 for c in channels)
-    return "#000" if 0.2126 * red + 0.7152 * green + 0.0722 * blue > 0.179 else "#fff"
