@@ -25,7 +25,6 @@ from orderwright.application.orders.order_edits import edit_summaries, line_chan
 from orderwright.application.orders.order_status import describe_outcome
 from orderwright.application.payments.commands import Collection, CollectPayment, RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
-from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
@@ -55,6 +54,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     parse_id,
     whole_number,
 )
+from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -287,7 +287,7 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
 
 def _payment_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     summary, payment = order.summary, order.view.payment
-    yield from ((name, format_money(value, summary.currency)) for name in _AMOUNTS if (value := getattr(summary, name)))
+    yield from ((name, money(value, summary.currency)) for name in _AMOUNTS if (value := getattr(summary, name)))
     yield "payment method", f"version {len(order.view.order.payment_tokens())}"
     yield "pending payment request", payment.open and payment.open.operation
     yield from ((f"payment for edit {number}", state) for number, state, _ in second_payments(order.view))

@@ -16,8 +16,8 @@ from jinja2 import Environment
 from markupsafe import Markup
 
 from orderwright.application.files.html_templates import html_environment
-from orderwright.application.queries.display_formatting import format_duration, format_money
-from orderwright.entrypoints.web.dashboard import display_text
+from orderwright.application.queries.display_formatting import format_duration
+from orderwright.entrypoints.web.dashboard import display_text, formatting
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 
 
@@ -28,7 +28,7 @@ def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = 
     when = datetime.fromisoformat(value) if isinstance(value, str) else value
     with suppress(OverflowError):  # a deadline at the end of the year 9999
         when = when.astimezone(zone)
-    text = when.strftime("%Y-%m-%d %H:%M:%S %Z" if seconds else "%Y-%m-%d %H:%M %Z")
+    text = formatting.time(zone, when, seconds=seconds)
     return Markup('<time datetime="{}">{}</time>').format(when.isoformat(timespec="seconds"), text)
 
 
@@ -56,8 +56,11 @@ def environment(zone: tzinfo) -> Environment:
     env.filters |= {
         "timestamp": partial(time_element, zone),
         "duration": format_duration,
+        "upper_first": lambda text: text[:1].upper() + text[1:],
         "as_json": as_json,
-        "money": format_money,
+        "money": formatting.money,
+        "day": formatting.day,
+        "readable": partial(formatting.readable, zone),
     }
     env.globals |= {"labels": display_text, "buttons": buttons, "version": version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -10,6 +10,7 @@ from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_number, required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -78,7 +79,7 @@ def count(context: RequestContext) -> ViewResult:
     form, at = context.request.form, _count_time(context)
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
     command = CountStock(*stock_item(context, minimum=0), at=at, packed_included=included, confirm="confirm" in form)
-    time = f"{at.astimezone(context.services.runtime.settings.zone):%Y-%m-%d %H:%M %Z}"
+    time = formatting.time(context.services.runtime.settings.zone, at)
     return confirm_command(
         context,
         command,

@@ -35,13 +35,13 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
         )
         user.check("Only these units")
         user.click_button("Review")
-    user.confirm(f"Cancel 1 {TIMES} TEA and release EUR 25.00")
+    user.confirm(f"Cancel 1 {TIMES} TEA and release €25.00")
     assert shop.ledger("voids", order_id) == []
 
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside=order_id)
     assert shop.ledger("captures", order_id) == []
-    user.confirm(f"Ship 1 {TIMES} TEA and capture EUR 25.00")
+    user.confirm(f"Ship 1 {TIMES} TEA and capture €25.00")
     assert (shop.ledger("captures", order_id), shop.on_hand("TEA")) == ([2500], before - 1)
 
     open_form(user, order_id, "Refund")
@@ -49,7 +49,7 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     assert user.invalid_field()[0] == "1,000"
     user.fill("20" + Keys.ENTER, "Amount in EUR")
     assert shop.ledger("refunds", order_id) == []
-    user.confirm("Refund EUR 20.00")
+    user.confirm("Refund €20.00")
     assert shop.ledger("refunds", order_id) == [2000]
 
 
@@ -93,7 +93,7 @@ def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     user.click_link("Home")
     user.click_link("Settle", beside="GIFT")
     user.fill("card topped up" + Keys.ENTER, "How the customer was paid")
-    user.confirm("Record a manual repayment and settle EUR 20.00")
+    user.confirm("Record a manual repayment and settle €20.00")
     assert shop.ledger("refunds", "GIFT") == []
     user.visit("/")
     assert "GIFT" not in user.text()
@@ -114,7 +114,7 @@ def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
     user.click_link("Partial or other carrier")
     user.fill("UPS", "Carrier")
     user.fill("1Z999" + Keys.ENTER, "Tracking number")
-    user.confirm(f"Ship 2 {TIMES} TEA and capture EUR 5.00")
+    user.confirm(f"Ship 2 {TIMES} TEA and capture €5.00")
     open_form(user, "MOVED", "Record outcome")
     user.check("Lost")
     user.click_button("Review")
@@ -134,7 +134,7 @@ def test_resolution_shows_the_amount_that_it_records(shop, user):
     user.click_link("Resolve manually")
     user.fill("auth_1", "Provider reference")
     user.fill("seen at the provider" + Keys.ENTER, "How you verified this")
-    user.confirm("Record: EUR 5.00 authorized")
+    user.confirm("Record: €5.00 authorized")
     assert len(shop.ledger("authorizations", "UNKNOWN")) == 1
 
 
@@ -144,7 +144,7 @@ def test_order_id_with_dot_segments_never_leads_to_another_order(shop, user):
     user.click_link("a/../W-9")
     user.click_link("Cancel")
     user.click_button("Review")
-    user.confirm(f"Cancel 2 {TIMES} TEA and release EUR 5.00")
+    user.confirm(f"Cancel 2 {TIMES} TEA and release €5.00")
     assert "Order a/../W-9" in user.text()
     assert shop.ledger("voids", "W-9") == []
     assert shop.rows("SELECT stage FROM order_summary_v1 WHERE order_id LIKE 'a%%W-9'") == [("cancelled",)]
@@ -158,9 +158,9 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.wait_for_text("SHIRT-M")
     open_form(user, "SIZE", "Edit items")
     user.fill("SHIRT-L" + Keys.ENTER, "Swap for SKU")
-    user.wait_for_text(f"1 {TIMES} SHIRT-L for EUR 25.00", "are in stock", "contents of parcel 1 change")
+    user.wait_for_text(f"1 {TIMES} SHIRT-L for €25.00", "are in stock", "contents of parcel 1 change")
     assert shop.valid_labels("SIZE") == [old_label]
-    user.confirm("Edit the order, for a new total of EUR 25.00")
+    user.confirm("Edit the order, for a new total of €25.00")
 
     [new_label] = shop.valid_labels("SIZE")
     user.visit("/order/SIZE")
@@ -169,7 +169,7 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.click_link("Warehouse")
     assert "SHIRT-M" not in user.wait_for_text("SHIRT-L")
     user.click_button("Mark shipped", beside="SIZE")
-    user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture EUR 25.00")
+    user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture €25.00")
     ledger = [shop.ledger(table, "SIZE") for table in ("authorizations", "captures", "voids", "refunds")]
     assert (ledger, shop.on_hand("SHIRT-M"), shop.on_hand("SHIRT-L")) == ([[2500], [2500], [], []], 10, 9)
 
@@ -184,7 +184,7 @@ def test_filtered_parcels_are_selected_and_shipped_with_one_confirmation(shop, u
     user.wait_for_text("SKU: vase")
     user.browser.find_element("css selector", "[data-select-all]").click()
     user.click_button("Ship selected\N{NO-BREAK SPACE}(2)")
-    user.wait_for_text("Ship 2 parcels", "Capture EUR 10.00")
+    user.wait_for_text("Ship 2 parcels", "Capture €10.00")
     user.click_button("Confirm")
     user.wait_for_text("Shipped 2 parcels.", "No parcels match these filters.")
     assert [shop.ledger("captures", order_id) for order_id in ("BATCH-1", "BATCH-2")] == [[500], [500]]

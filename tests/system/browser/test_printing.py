@@ -80,7 +80,7 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     tracking = user.browser.find_element(By.CSS_SELECTOR, ".dialog > .muted").text.split()[-1]
     assert tracking in label
     user.click_button("Mark shipped")
-    user.confirm(f"Ship 2 {TIMES} TEA and capture EUR 5.00")
+    user.confirm(f"Ship 2 {TIMES} TEA and capture €5.00")
     assert (shop.on_hand("TEA"), shop.ledger("captures", "#2026/7")) == (98, [500])
     scan(user, barcodes["#2026/7"])
     user.wait_for_text("This parcel has already shipped")
@@ -101,6 +101,6 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     user.check("Refund")
     user.click_button("Review")
     user.click_button("Confirm")
-    user.wait_for_text("Effect:", "refund EUR 2.50")
+    user.wait_for_text("Effect:", "refund €2.50")
     assert (shop.on_hand("TEA"), shop.ledger("refunds", "#2026/7")) == (99, [250])
     assert shop.rows("SELECT who FROM web_openings WHERE what = 'label of return 1 of order #2026/7'") == [("web",)]

@@ -14,7 +14,7 @@ from tests.kit.web.browser import Browser, ParsedPage
 
 @pytest.fixture
 def refunds(shop):
-    """Complete order o1 for EUR 44.99, and return a function that lists its approved refunds."""
+    """Complete order o1 for €44.99, and return a function that lists its approved refunds."""
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -42,7 +42,7 @@ def test_ambiguous_amounts_are_rejected(text, currency):
 
 def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):
     form = {"id": "0" * 32, "what": "amount", "amount": "20", "reason": "goodwill"}
-    assert "Refund EUR 0.20" in admin.follow(admin.post("/refund/o1", form))
+    assert "Refund €0.20" in admin.follow(admin.post("/refund/o1", form))
     assert refunds() == [20]
 
 
@@ -69,7 +69,7 @@ def test_edit_returns_to_the_form_and_concurrent_confirmations_apply_once(refund
     tabs = [Browser(dashboard).open_startup_link(dashboard) for _ in range(3)]
     with ThreadPoolExecutor() as pool:
         results = list(pool.map(lambda tab: tab.follow(tab.confirm(review)), tabs))
-    assert all("Effect: Refund EUR 20.00." in result for result in results)
+    assert all("Effect: Refund €20.00." in result for result in results)
     assert refunds() == [2000]
 
 
@@ -90,7 +90,7 @@ def test_change_between_the_last_dry_run_and_the_write_asks_again(refunds, shop,
 
     monkeypatch.setattr(CommandHandler, "execute", refund_first)
     again = admin.confirm(review)
-    assert "Refund EUR 40.00" in again.text
+    assert "Refund €40.00" in again.text
     assert refunds() == [499]
     admin.confirm(again)
     assert refunds() == [499, 4000]

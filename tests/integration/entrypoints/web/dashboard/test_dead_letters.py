@@ -49,7 +49,7 @@ def test_operator_resolves_an_unknown_outcome(
     contradictory = admin.review("/dead-letter/1", "/resolve/", happened="no", reference="cap_1", note="checked")
     assert 'id="error-reference"' in contradictory.text
     review = admin.confirm(contradictory, happened=happened, reference="cap_1" if happened == "yes" else "")
-    effect = "EUR 44.99 captured" if happened == "yes" else "the capture call had no effect"
+    effect = "€44.99 captured" if happened == "yes" else "the capture call had no effect"
     assert effect in review.text
     assert event not in shop.event_types("o1")
     assert effect in admin.follow(admin.confirm(review))

@@ -38,7 +38,7 @@ def test_the_page_shows_what_the_event_changed(events, admin):
     position = next(recorded.position for recorded in events if type(recorded.event).__name__ == "Captured")
     text = admin.page(f"/order/o1?as_of={position}").text
     assert re.search(r"Payment\s*authorized\s*paid", text)
-    assert re.search(r"Captured\s*none\s*EUR 44.99", text)
+    assert re.search(r"Captured\s*none\s*€44.99", text)
     assert "did not exist yet" in admin.page("/order/o1?as_of=2020-01-01", 409).text
 
 
@@ -46,7 +46,9 @@ def test_the_page_shows_what_the_event_changed(events, admin):
 def test_pages_and_downloads_use_the_time_zone(make_dashboard):
     dashboard = make_dashboard(time_zone="Asia/Tokyo")
     admin = Browser(dashboard).open_startup_link(dashboard)
-    assert set(re.findall(r"(\w+)</time>", admin.get("/order/o1").text)) == {"JST"}
+    times = re.findall(r'<time datetime="[\d-]+T(\d\d:\d\d):\d\d(.*?)">(.*?)</time>', admin.get("/order/o1").text)
+    assert {offset for _, offset, _ in times} == {"+09:00"}
+    assert all(f", {clock}" in shown for clock, _, shown in times)
     [row] = csv.DictReader(admin.get("/reports?report=payments&from=2020-01-01").text.splitlines())
     assert (row["order_id"], row["net"], row["recorded_at"][-6:]) == ("o1", "44.99", "+09:00")
     assert 'id="error-from"' in admin.get("/reports?report=payments&from=soon").text

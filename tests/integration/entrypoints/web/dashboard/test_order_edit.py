@@ -40,10 +40,10 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
         preview = admin.review("/order/1", "/edit/", **fields)
         assert shop.view("1").order.edits == ()
         done, again = admin.confirm(preview), admin.confirm(preview)
-    for text in ("new total of EUR 48.65", "EUR 3.66 is charged", f"Out of stock: 1 {TIMES} vase", "parcel 1 change"):
+    for text in ("new total of €48.65", "€3.66 is charged", f"Out of stock: 1 {TIMES} vase", "parcel 1 change"):
         assert text in ParsedPage(preview.text).text
     pending = admin.follow(again)
-    assert ("already submitted" in pending, "EUR 3.66 pending" in pending, "Edit items" in pending) == (
+    assert ("already submitted" in pending, "€3.66 pending" in pending, "Edit items" in pending) == (
         True,
         True,
         False,
@@ -51,7 +51,7 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
     finish_edit(shop)
     page = admin.get("/order/1").text
     assert "tok_second" not in str([logs, done.headers, ParsedPage(preview.text).forms[-1][0], page])
-    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 captured EUR 3.66"):
+    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 captured €3.66"):
         assert text in words(ParsedPage(page).text)
 
 
@@ -118,7 +118,7 @@ def test_the_lines_and_the_breakdown_add_up_after_an_edit_of_a_discounted_order(
     finish_edit(shop)
     table = admin.get("/order/1").text.partition("<tbody>")[2].partition("</table>")[0]
     items, breakdown = (
-        [int(re.sub(r"[^\d-]", "", cell)) for cell in re.findall(r'class="number">([^<]*EUR[^<]*)</tr>', part)]
+        [int(re.sub(r"[^\d-]", "", cell)) for cell in re.findall(r'class="number">([^<]*€[^<]*)</tr>', part)]
         for part in table.split("<tfoot>")
     )
     assert (items, breakdown) == ([667, 0, 333, 700], [1700, 499, -400, 300, 2099])

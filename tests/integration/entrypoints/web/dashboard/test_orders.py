@@ -238,7 +238,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
     assert "Refund requested" in admin.follow(
         admin.submit("/order/o1", "/refund/", **{"scope": "lines", "line-1": "1"})
     )
-    assert "EUR 5.00" in admin.page("/order/o1").text
+    assert "€5.00" in admin.page("/order/o1").text
 
 
 def test_unpaid_parcel_can_be_marked_paid_elsewhere(
@@ -257,7 +257,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
-    assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle EUR 44.99." in admin.follow(
+    assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle €44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
@@ -328,7 +328,7 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     stored = [("payment-o1", event) for event in events]
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Net captured EUR 39.99 Capture at provider EUR 44.99 Refund at provider EUR 5.00" in page
+    assert "Net captured €39.99 Capture at provider €44.99 Refund at provider €5.00" in page
 
 
 def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
@@ -342,10 +342,10 @@ def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     shop.handler.execute(HoldOrder("o1", reason=HoldReason.PAYMENT_REVIEW), actor="ada")
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Paid at checkout EUR 44.99" in page
-    assert "Net captured EUR 0.00" in page
+    assert "Paid at checkout €44.99" in page
+    assert "Net captured €0.00" in page
     review = admin.review("/order/o1", "/release/")
-    assert "Release the hold and ship goods worth EUR 44.99 unpaid" in review.text
+    assert "Release the hold and ship goods worth €44.99 unpaid" in review.text
     assert shop.view("o1").order.holds
     assert "This hold is released." in admin.follow(admin.confirm(review))
     assert not shop.view("o1").order.holds

@@ -35,9 +35,9 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     fields = {"damaged-1": "1", "resolution": "refund"}
     assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
     review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
-    assert "Receive 2 units (1 written off), settle 2 x cup and refund EUR 17.50, add 1 x cup" in text(review)
+    assert "Receive 2 units (1 written off), settle 2 x cup and refund €17.50, add 1 x cup" in text(review)
     assert not shop.view("o1").payment.refunds
-    assert "Refund of EUR 17.50, after a fee of EUR 2.50" in admin.follow(admin.confirm(review))
+    assert "Refund of €17.50, after a fee of €2.50" in admin.follow(admin.confirm(review))
     assert "already submitted" in admin.follow(admin.confirm(review))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
     assert "cup  2 returned" in admin.page("/order/o1").text.replace("\n", " ")
@@ -73,9 +73,7 @@ def test_a_reshipment_asks_about_earlier_refunds_and_can_be_refunded_after_cance
     assert shop.view("o1-R1").order.placed.country == "AT"
     shop.handler.execute(commands.CancelOrder("o1-R1"), actor="staff")
     drive(shop, lambda: shop.closed("o1-R1"), wake_ready_jobs=True)
-    assert "refund EUR 20.00" in admin.follow(
-        admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund")
-    )
+    assert "refund €20.00" in admin.follow(admin.submit("/order/o1-R1", "/resolve-replacement/", resolution="refund"))
 
 
 def test_reports_list_returned_units_and_link_replacements(shop, admin):

@@ -9,6 +9,7 @@ from orderwright import commands as c
 from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
+from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.postgres.projections import catch_up
@@ -18,6 +19,7 @@ from tests.kit.web.users import PASSWORD, add_users
 
 ZONE = "Asia/Tokyo"
 LATER, EARLIER = (str(datetime.now(UTC).date() + timedelta(days=days)) for days in (7, -7))
+LATER_SHOWN, EARLIER_SHOWN = (formatting.day(datetime.fromisoformat(day).date()) for day in (LATER, EARLIER))
 ALLOCATION = {Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}
 CUPS = {"warehouse": "north", "sku": "cup"}
 
@@ -100,12 +102,12 @@ def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, da
         return staff.review("/stock/incoming", f"/stock/{action}", **fields)
 
     review = act("expect", **CUPS, quantity="10", delivery="PO 1/2", date=EARLIER)
-    assert f"Expect 10 x cup at north on {EARLIER} in delivery PO 1/2" in text(review)
+    assert f"Expect 10 x cup at north on {EARLIER_SHOWN} in delivery PO 1/2" in text(review)
     staff.follow(staff.confirm(review))
     catch_up(database)
     assert "overdue" in staff.page("/stock/incoming").text
     review = act("change-incoming", quantity="12", date=LATER)
-    assert f"This replaces the 10 unit(s) that are expected on {EARLIER}" in text(review)
+    assert f"This replaces the 10 unit(s) that are expected on {EARLIER_SHOWN}" in text(review)
     staff.follow(staff.confirm(review))
     assert "Add 12 x cup at north, leaving none outstanding" in text(act("receive"))
     assert "overdue" not in staff.page("/stock/incoming").text
@@ -129,7 +131,7 @@ def test_a_transfer_is_in_transit_until_it_is_lost_or_returned(shop, database, s
     assert "give a further transfer a new ID" in text(transfer("south"))
     catch_up(database)
     assert "5 in transit" in staff.page("/stock").text
-    assert LATER in staff.follow(staff.submit("/stock/incoming", "/stock/change-incoming", date=LATER))
+    assert LATER_SHOWN in staff.follow(staff.submit("/stock/incoming", "/stock/change-incoming", date=LATER))
 
     undecided = staff.review("/stock/incoming", "/stock/cancel-incoming")
     assert "say whether they are lost" in text(undecided)

@@ -90,8 +90,8 @@ def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_da
     }
     assert figures == {
         "Orders 4": ["gone", "half", "held", "yen"],
-        "Revenue EUR 79.98": ["half", "held"],
-        "Revenue JPY 1499": ["yen"],
+        "Revenue €79.98": ["half", "held"],
+        "Revenue ¥1,499": ["yen"],
         "Parcels to ship 3": ["half", "old", "yen"],
         "Late parcels 1": ["old"],
         "Backorders 2": ["half", "held"],
@@ -120,7 +120,7 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     text = "<b>Asked</b> for a callback"
     form = next(values for form, values in admin.page("/order/o1").forms if form["action"] == "/comment/o1")
     hidden = admin.follow(admin.post("/comment/o1", {**form, "note": text}))
-    assert re.search(r"Comment added · web · \d{4}-", hidden)
+    assert re.search(r"Comment added · web · \w{3} \d+, \d{4}, \d\d:\d\d", hidden)
     assert "callback" not in hidden + repr(shop.store.read_orders(["o1"]))
     assert "already submitted" in admin.follow(admin.post("/comment/o1", {**form, "note": text}))
     assert text in admin.follow(admin.submit("/order/o1?reveal=1", "/comment/", note="second"))

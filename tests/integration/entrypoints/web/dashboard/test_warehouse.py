@@ -145,7 +145,7 @@ def test_removed_units_that_left_are_reported_and_charged(
     settle(shop, lambda view: view.payment.voided)
     catch_up(database)
     assert "Resolve payment" in packer.page("/order/o1").text
-    assert "try to charge EUR 30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
+    assert "try to charge €30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
     settle(shop, lambda view: view.payment.captured_total() == 4499)
 
 
