@@ -105,6 +105,8 @@ class Hold:
     """The text that the hold rule returned, if it placed the hold."""
     placed_at: datetime
     until: datetime | None
+    note: str | None = None
+    """The note of the hold. It is present only if personal data was requested."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -99,6 +99,7 @@ def build_order(
                 rule_reason=hold.rule_reason or None,
                 placed_at=hold.at,
                 until=hold.until,
+                note=keys.decrypt_note(hold.note) if keys and hold.note else None,
             )
             for name, hold in view.order.holds.items()
         ),

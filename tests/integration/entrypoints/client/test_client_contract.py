@@ -81,6 +81,9 @@ def test_an_order_shows_its_tags_and_holds_and_each_hold_is_released_by_name(cli
     order = client.get_order("o1")
     assert (order.tags, order.holds) == (("b2b",), ("OTHER",))
     assert [hold.name for hold in order.hold_details] == ["legal", "OTHER", "OTHER-3"]
+    assert [hold.note for hold in order.hold_details] == [None, None, None]
+    revealed = client.get_order("o1", personal_data=True)
+    assert [hold.note for hold in revealed.hold_details] == ["first", "first", "second"]
     assert client.execute(commands.ReleaseOrder("o1", name="OTHER-3"))
     assert client.execute(commands.ReleaseOrder("o1")).notice == "the order is still on hold: legal"
     assert client.get_order("o1").status == "held"
