@@ -15,6 +15,7 @@ from orderwright.application.orders import order_status
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
+from orderwright.application.privacy.customer_names import order_people
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes
@@ -176,6 +177,14 @@ class OrderDetailQuery:
             is_historical=as_of is not None,
             steps=order_steps(view, keys if personal_data else None),
         )
+
+    def customer_names(self, order_ids: Sequence[str]) -> dict[str, str]:
+        """Return each order's current billing name, or else its shipping name, by the shop's order ID."""
+        keys = self.keys()
+        names = {}
+        for order_id, _, person in order_people(self.store, keys, order_ids):
+            names[decode_id(order_id)] = (person.bill_to or person.ship_to).name if person else keys.placeholder
+        return names
 
     def _status(
         self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool

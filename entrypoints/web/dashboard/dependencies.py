@@ -22,6 +22,7 @@ class DashboardServices:
         self.runtime = runtime
         self.attention_counts = TtlCache(SHORT_TTL_S, self._count_attention_items)
         self.shops = TtlCache(SHORT_TTL_S, runtime.queries.shops)
+        self.recent_accesses = TtlCache(3_600, set[tuple[str, str]])
 
     @property
     def users(self) -> "WebUsers":

@@ -21,10 +21,12 @@ def index(context: RequestContext) -> Page:
     """List the open items, optionally of one kind."""
     query, name = context.services.runtime.queries.attention, context.query_param("kind")
     kind, lag_s = one_of(Kind, name, "kind") if name else None, query.lag_s()
+    page = query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after"))
     data = {
         "kind": kind,
         "counts": query.counts(),
-        "page": query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after")),
+        "page": page,
+        "names": context.customer_names(item.order_id for item in page.items if item.order_id),
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }

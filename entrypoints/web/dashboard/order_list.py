@@ -68,6 +68,8 @@ def index(context: RequestContext) -> Page:
         "other_lists": matching_lists(context, number) if number else {},
         "match_limit": MAX_MATCHES if number and not queries.orders.search(number).is_complete else 0,
         "revealed": revealed,
+        "shows_names": context.shows_personal_data(),
+        "names": context.customer_names(order.summary.order_id for order in orders),
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": queries.pipeline.behind_s(),

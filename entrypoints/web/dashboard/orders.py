@@ -80,8 +80,9 @@ _COLLECTIONS = {
 
 
 def show(context: RequestContext, order_id: str) -> Page:
-    """Show an order, now or `as_of` an event. Personal data is shown on request and requires the operate role."""
-    current, revealed = _load(context, order_id), context.reveals_personal_data()
+    """Show an order, now or `as_of` an event. Personal data requires the operate role."""
+    revealed = context.shows_personal_data()
+    current = _load(context, order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
     view = order.view
@@ -120,14 +121,15 @@ def show(context: RequestContext, order_id: str) -> Page:
 
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action on the order, or on its parcel `number`."""
-    order = _load(context, order_id)
+    revealed = name == "address" and context.shows_personal_data()
+    order = _load(context, order_id, revealed=revealed)
     data = {
         "order_id": order_id,
         "order": order.summary,
         "number": number,
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
-        "customer": order.person if context.reveals_personal_data() else None,
+        "customer": order.person if revealed else None,
         "cancellable": form_lines(order, _cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
@@ -137,17 +139,16 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
     return Page(f"forms/{name}.html", data)
 
 
-def _load(context: RequestContext, order_id: str) -> OrderDetail:
-    revealed = context.reveals_personal_data()
+def _load(context: RequestContext, order_id: str, *, revealed: bool) -> OrderDetail:
     order = context.services.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
     if revealed:
-        context.services.users.log_data_access(context.user.actor, [f"order {order.summary.order_id}"])
+        context.log_access(f"order {order.summary.order_id}")
     return order
 
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
     """Return the order before and after its last event up to `as_of`."""
-    runtime, revealed = context.services.runtime, context.reveals_personal_data()
+    runtime, revealed = context.services.runtime, context.shows_personal_data()
     load = partial(runtime.queries.order_detail.get, current.view.order_id, personal_data=revealed)
     after = load(as_of=parse_as_of(as_of, runtime.settings.zone, field="as_of"))
     if len(after.events) > len(current.events):  # an event arrived between the two reads

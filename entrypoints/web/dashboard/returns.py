@@ -49,6 +49,7 @@ def index(context: RequestContext) -> Page:
         "status": status,
         "statuses": ReturnStatus,
         "entries": [entry for _, entry in page],
+        "names": context.customer_names(entry.order_id for _, entry in page),
         "before": page[-1][0] if len(page) == PAGE_SIZE else None,
         "behind_s": queries.pipeline.behind_s(),
     }

@@ -1,0 +1,31 @@
+"""Read the customers' names from orders, which hold the only copy of them."""
+
+from collections.abc import Iterator, Sequence
+
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.store import NO_STREAM, EventReader
+from orderwright.domain.errors import Poison
+from orderwright.domain.order import OrderPlaced, ShippingAddressChanged
+from orderwright.domain.personal import Person
+from orderwright.domain.streams import order_stream, require_order_id
+
+
+def order_people(
+    store: EventReader, keys: KeyStore, order_ids: Sequence[str]
+) -> Iterator[tuple[str, str, Person | None]]:
+    """Yield the order ID, the key owner and each version of the personal data, oldest first. Erased data is None.
+
+    A damaged order is skipped, so that it does not make a whole list unreadable.
+    """
+    try:
+        events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})
+        versions = [row for row in events if isinstance(row.event, OrderPlaced | ShippingAddressChanged)]
+        keys.fetch({row.event.person.owner for row in versions})
+        people = [keys.decrypt_person(row.event.person) for row in versions]
+    except Poison:
+        if len(order_ids) > 1:
+            for order_id in order_ids:
+                yield from order_people(store, keys, [order_id])
+        return
+    for row, person in zip(versions, people, strict=True):
+        yield require_order_id(row.stream), row.event.person.owner, person
