@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, ClassVar, TypeVar
 
@@ -36,6 +36,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     """The orders that `OrderCommand.linked_orders` named, by ID. An order that does not exist has an empty view."""
     recipes: Mapping[str, Recipe] = {}
     """The current recipes of the bundles among `OrderCommand.new_skus`."""
+    product_names: Callable[[set[str]], Mapping[str, str]] = lambda _skus: {}
+    """Looks up the names of encoded SKUs, for new lines that have none."""
     history: Sequence[RecordedEvent] = ()
     """The order's events, for comparing a repeated request with details that the order's state does not keep."""
 

@@ -4,7 +4,7 @@ The handler checks the idempotency key, applies the business rules, stores the n
 notifies the workers.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -50,6 +50,7 @@ class CommandHandler:
     policy: Policy
     warehouses: Sequence[str] = ()
     key_store: KeyStore | None = None
+    product_names: Callable[[set[str]], Mapping[str, str]] = lambda _skus: {}
 
     def execute(
         self, command: Command, *, actor: str, key: str = "", dry_run: bool = False, expect: Effect | None = None
@@ -116,6 +117,7 @@ class CommandHandler:
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
             recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
+            product_names=self.product_names,
             history=history,
         )
         if earlier:

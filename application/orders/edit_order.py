@@ -99,6 +99,8 @@ class EditOrder(OrderCommand):
         """Request the edit, with the amount that it costs and the goods that are out of stock now."""
         self._require_editable(view)
         edit = self._request(view, context, _stocked(self.new_skus(view), context))
+        nameless = {line.sku for line in (*edit.lines, *edit.ordered_lines()) if not line.name}
+        edit = editing.with_names(edit, context.product_names(nameless))
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
             shipped = as_ordered(view.placed.bundles, subtract_units(edit.units, unshipped))
@@ -291,9 +293,10 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
         )
 
 
-def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
-    """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
-    same_fields = first.units == second.units and first.notify == second.notify
-    first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
-    second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
-    return same_fields and first_lines == second_lines
+def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:
+    """Ignore components, `digital` and omitted names, because recipes, stock records and names may have changed."""
+    same_fields = edit.units == stored.units and edit.notify == stored.notify
+    if not same_fields or len(edit.ordered_lines()) != len(stored.ordered_lines()):
+        return False
+    pairs = zip(edit.ordered_lines(), stored.ordered_lines(), strict=True)
+    return all(structs.replace(new, digital=old.digital, name=new.name or old.name) == old for new, old in pairs)

@@ -163,12 +163,15 @@ class SettlingCommand(OrderCommand):
                 "omit the address",
                 field="address",
             )
+        exchanged = set(self._encoded_skus().values())
+        components = {part.sku for sku in exchanged for part in context.recipes.get(sku, ())}
         return Replacement(
             view=context.linked.get(self._replacement_id(view, number), view),
             person=(with_address(view, self.address, context) if self.address else None) or placed.person,
             country=self.address.country if self.address else placed.country,
             skus=self._encoded_skus(),
             recipes=context.recipes,
+            names=context.product_names(exchanged | components),
         )
 
 

@@ -55,10 +55,11 @@ class SenderSettings(BaseModel):
 
 
 class ProductSettings(BaseModel):
-    """The weight of one unit, its customs data, and the barcode that packers scan."""
+    """A product's name, the weight of one unit, its customs data, and the barcode that packers scan."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
 
+    name: Annotated[str, Field(max_length=200)] = ""
     weight_g: Grams = 0
     hs_code: Annotated[str, Field(pattern=HS_CODE_PATTERN)] | None = None
     origin_country: _Country | None = None

@@ -282,8 +282,8 @@ class Settings(BaseModel):
     ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
     products: dict[str, ProductSettings] = Field(
         {},
-        description="by SKU: weight_g, hs_code and origin_country for labels, and barcode for packing; the SKU * gives "
-        "the defaults for labels",
+        description="by SKU: a name that overrides the latest one from orders, weight_g, hs_code and origin_country "
+        "for labels, and barcode for packing; the SKU * gives the defaults for labels",
     )
     packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
     parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(

@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from datetime import datetime
+from typing import TypeVar
 
 from msgspec import Struct
 from msgspec.structs import asdict, replace
@@ -14,6 +15,8 @@ from orderwright.domain.order.events import EditRequested, OrderEdited, OrderPla
 from orderwright.domain.order.state import Order
 from orderwright.domain.values import OrderLine, Units, by_line, subtract_units
 
+E = TypeVar("E", OrderPlaced, EditRequested)
+
 
 class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Replace units of a line by another SKU.
@@ -21,7 +24,7 @@ class Swap(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     Attributes:
         line: The line's number.
         sku: The new SKU.
-        name: The new product's name.
+        name: The new product's name. By default, the latest name of its SKU.
         quantity: The number of units. By default, all that have not shipped.
         amount: The new price of all these units with tax, in minor units. By default, their price, tax and discount stay.
         tax: The tax that `amount` includes.
@@ -146,6 +149,16 @@ def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked:
         return replace(line, name=swap.name, weight_g=0, digital=line.digital and swap.sku not in stocked)
     weight_g = known.weight_g * line.quantity // known.quantity
     return replace(line, name=swap.name or known.name, weight_g=weight_g, digital=known.digital)
+
+
+def with_names(event: E, names: Mapping[str, str]) -> E:
+    """Give each line and bundle without a name that of its SKU. A line's own name stays, because the customer saw it."""
+
+    def named(line: OrderLine) -> OrderLine:
+        return replace(line, name=line.name or names.get(line.sku, ""))
+
+    bundles = tuple(replace(bundle, line=named(bundle.line)) for bundle in event.bundles)
+    return replace(event, lines=tuple(map(named, event.lines)), bundles=bundles)
 
 
 def is_possible(order: Order, edit: EditRequested, handed_over: frozenset[str]) -> bool:

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from orderwright.application.shipping.pick_list_pages import PickListPages
     from orderwright.application.shops.shop_status import ShopStatus
     from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+    from orderwright.application.stock.products import ProductQuery
     from orderwright.application.stock.promises import PromiseQuery
     from orderwright.application.stock.queries import StockQuery
 
@@ -122,6 +123,13 @@ class Queries:
         from orderwright.application.stock.queries import StockQuery
 
         return StockQuery(models=self._storage.read_models())
+
+    @property
+    @once
+    def products(self) -> "ProductQuery":
+        from orderwright.application.stock.products import ProductQuery
+
+        return ProductQuery.of(self._settings, self.stock, self._storage.store().bundles)
 
     @property
     @once

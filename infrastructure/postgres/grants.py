@@ -38,6 +38,7 @@ _READ_MODELS = (
     "stock_queue_v1",
     "stock_queue_blocks_v1",
     "order_articles_v1",
+    "product_names_v1",
     "order_rates_v1",
     "decisions_v1",
     "returns_v1",

@@ -15,6 +15,7 @@ from orderwright.domain.bundles import BundleLine, Recipes, as_ordered, componen
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced, PlaceOrder, ShippingPolicy
+from orderwright.domain.order.editing import with_names
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
@@ -27,7 +28,7 @@ from orderwright.domain.values import Money, OrderLine, Units, by_line
 class Replacement(Struct, frozen=True, kw_only=True):
     """The order to create. `view` is the current state under its ID, and `skus` the exchanged SKUs by line number.
 
-    `recipes` has the current recipes of those SKUs and of the order's own.
+    `recipes` has the current recipes of those SKUs and of the order's own. `names` has the names of new SKUs.
     """
 
     view: OrderView
@@ -35,6 +36,7 @@ class Replacement(Struct, frozen=True, kw_only=True):
     country: str
     skus: Mapping[int, str] = field(default_factory=dict)
     recipes: Recipes = field(default_factory=dict)
+    names: Mapping[str, str] = field(default_factory=dict)
 
 
 def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, new: Replacement) -> Changes:
@@ -80,7 +82,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         parcel_details=shipped_parcel_details(view),
         at=settled.at,
     )
-    return (*on_order(new.view, PlaceOrder(placed=placed)), (returns_stream(order_id), (link,)))
+    return (*on_order(new.view, PlaceOrder(placed=with_names(placed, new.names))), (returns_stream(order_id), (link,)))
 
 
 def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:

@@ -23,6 +23,7 @@ from orderwright.infrastructure.postgres.projections.order_list import count_bac
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
+_PRODUCTS = load("products")
 _SEARCH = load("order_list")["search"]
 _ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
@@ -134,6 +135,18 @@ class ReadModelQueries:
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [query_interface.DeliveryRow(*row) for row in rows]
 
+    def products(self, skus: Sequence[str]) -> list[tuple[str, str, int | None]]:
+        """Return (SKU, name or "", available units or None) for the SKUs that orders, stock or bundles know."""
+        return self._product_rows("known", skus=list(skus))
+
+    def similar_skus(self, sku: str, spellings: Sequence[str], *, limit: int) -> list[str]:
+        """Return the known SKUs among `spellings`, and those that sort next to `sku`. Case does not matter."""
+        return [row[0] for row in self._product_rows("similar", sku=sku, spellings=list(spellings), limit=limit)]
+
+    def skus_named(self, patterns: Sequence[str], *, limit: int) -> list[str]:
+        """Return the SKUs whose name matches all of these regular expressions."""
+        return [row[0] for row in self._product_rows("named", patterns=list(patterns), limit=limit)]
+
     def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies:
         """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""
         supplies: dict[str, dict[str, Supply]] = {}
@@ -190,6 +203,10 @@ class ReadModelQueries:
         statement = _ATTENTION[name].format(**_ATTENTION)
         with self._connection() as connection:
             return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
+
+    def _product_rows(self, name: str, **arguments: object) -> list[Any]:
+        with self._connection() as connection:  # not prepared, because a cached plan becomes slow as the tables grow
+            return connection.execute(_PRODUCTS[name], arguments, prepare=False).fetchall()
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         with self._connection() as connection:

@@ -1,7 +1,7 @@
-"""Maintains the `overview` read model, which consists of four reporting tables.
+"""Maintains the `overview` read model, which consists of several reporting tables.
 
-The tables hold an index of orders by SKU, the number of orders per minute, customer returns, and the audit log. One
-projection updates all four tables in a single pass over the events, which costs less than four separate projections.
+The tables hold an index of orders by SKU, product names, the number of orders per minute, customer returns, and the
+audit log. One projection updates them in a single pass over the events, which costs less than separate projections.
 """
 
 from collections import Counter
@@ -19,19 +19,21 @@ from orderwright.domain.returns import status_after
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
+_SAVE_NAMES = load("products")["save_names"]
 OPERATOR_PREFIXES = frozenset({"web", "cli"})
 COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "closed", StepFailed: "died"}
 EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
 
 
 class Overview(Projection):
-    """Maintains four independent tables."""
+    """Maintains independent tables."""
 
     name = "overview"
     built_in = True
     decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced, OrderEdited}
-    has_shared_rows = True  # the counts by minute
+    has_shared_rows = True  # the names, and the counts by minute
     skus = Table("order_articles_v1", {"sku": "text", "placed_position": "bigint"}, key=["sku", "placed_position"])
+    names = Table("product_names_v1", {"sku": "text", "name": "text", "position": "bigint"}, key=["sku"])
     rates = Table(
         "order_rates_v1",
         {"minute": "timestamptz", "accepted": "bigint", "closed": "bigint", "died": "bigint"},
@@ -49,7 +51,7 @@ class Overview(Projection):
     )
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
-        """Update the counts last: other partitions update the same rows and block until this commit."""
+        """Update the names and counts last: other partitions update the same rows and block until this commit."""
         if skus := {
             (line.sku, envelope.position)
             for envelope in events
@@ -77,7 +79,23 @@ class Overview(Projection):
         }
         if statuses:
             store.upsert(self.returns, [key + row for key, row in statuses.items()])
+        self._save_names(store, [envelope for envelope in events if envelope.kind in {OrderPlaced, OrderEdited}])
         self._count(store, [envelope for envelope in events if envelope.kind in COUNTED])
+
+    @staticmethod
+    def _save_names(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
+        """Keep each SKU's latest name. A nameless download gets a row too, because no stock record makes it known."""
+        latest: dict[str, tuple[int, str]] = {}
+        for envelope in events:
+            for line in (*envelope.event.lines, *[bundle.line for bundle in envelope.event.bundles]):
+                if line.name or line.digital:
+                    position = envelope.position if line.name else 0  # any name replaces an empty one
+                    latest[line.sku] = max((position, line.name), latest.get(line.sku, (0, "")))
+        if skus := sorted(latest):  # a fixed order prevents deadlocks
+            positions = [latest[sku][0] for sku in skus]
+            store.execute(
+                _SAVE_NAMES, {"skus": skus, "names": [latest[sku][1] for sku in skus], "positions": positions}
+            )
 
     @staticmethod
     def _count(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:

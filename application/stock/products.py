@@ -1,0 +1,145 @@
+"""Look up the names of products, and find SKUs. Callers pass and receive SKUs as the shop spells them.
+
+This is no catalog. A SKU is known if an order has named it or sold it as a download, a warehouse has received or
+expected it, it is a bundle, or the settings list it.
+"""
+
+import re
+import string
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from difflib import get_close_matches
+from typing import NamedTuple
+from unicodedata import normalize
+
+from msgspec.structs import replace
+
+from orderwright.application.bundles.stock import bundle_levels
+from orderwright.application.ports.bundles import BundleStore
+from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.stock.queries import StockQuery
+from orderwright.domain.id_encoding import MAX_ID_LENGTH, decode_id, encode_id
+from orderwright.domain.order.editing import with_names
+from orderwright.domain.process import OrderView
+
+MAX_NEAREST_MATCHES = 50
+_ROWS_PER_SKU = 10  # a SKU has a row in each warehouse
+_SKU_CHARACTERS = string.ascii_lowercase + string.digits + "-_."
+
+
+class Product(NamedTuple):
+    """A known SKU. `available` is the sum over all warehouses, or None if none keeps its stock."""
+
+    sku: str
+    name: str
+    available: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProductQuery:
+    """`configured` has the SKUs that the settings list, each with the name that overrides that of orders, or ""."""
+
+    stock: StockQuery
+    bundles: BundleStore
+    configured: Mapping[str, str]
+
+    @classmethod
+    def of(cls, settings: Settings, stock: StockQuery, bundles: BundleStore) -> "ProductQuery":
+        configured = {normalize("NFC", sku): "" for warehouse in settings.warehouses for sku in warehouse.skus or ()}
+        configured |= {normalize("NFC", sku): item.name for sku, item in settings.products.items() if sku != "*"}
+        return cls(stock=stock, bundles=bundles, configured=configured)
+
+    def names(self, skus: Iterable[str]) -> dict[str, str]:
+        """Return the names of those SKUs that have one."""
+        return {sku: product.name for sku, product in self._known(skus).items() if product.name}
+
+    def encoded_names(self, skus: Iterable[str]) -> dict[str, str]:
+        """Like `names`, for encoded SKUs."""
+        return {encode_id(sku): name for sku, name in self.names(map(decode_id, skus)).items()}
+
+    def named(self, views: Sequence[OrderView]) -> list[OrderView]:
+        """Return copies for display, in which each line without a name has that of its product."""
+        lines = [line for view in views for line in view.placed.lines_by_number().values()]
+        names = self.encoded_names({line.sku for line in lines if not line.name})
+        if not names:
+            return list(views)
+        return [replace(view, order=replace(view.order, placed=with_names(view.placed, names))) for view in views]
+
+    def search(self, text: str, limit: int) -> list[str]:
+        """Return the SKUs that start with the text, then those whose name has all its words. Case does not matter."""
+        if not text.isprintable() or len(text) > MAX_ID_LENGTH:
+            return []
+        models = self.stock.models.on_primary()
+        stored = {sku for start in {text, text.upper()} for sku in self._similar(start, (), limit * _ROWS_PER_SKU)}
+        found = sorted(sku for sku in {*stored, *self.configured} if sku.lower().startswith(text.lower()))
+        patterns = [_in_any_case(word) for word in text.split()]
+        if len(found) < limit:
+            by_name = [decode_id(sku) for sku in models.skus_named(patterns, limit=limit)]
+            overridden = [sku for sku, name in self.configured.items() if name and _matches_all(patterns, name)]
+            found += sorted([*by_name, *overridden])
+        return list(dict.fromkeys(found))[:limit]
+
+    def suggest(self, text: str, limit: int) -> list[Product]:
+        """Return the products that `search` finds. A bundle's stock is the number of complete sets."""
+        skus = self.search(text, limit)
+        products = self._known(skus)
+        for sku, recipe in self.bundles.recipes([encode_id(sku) for sku in skus]).items():
+            available = sum(row.available for row in bundle_levels(sku, recipe, self.stock.of_components(recipe)))
+            products[decode_id(sku)] = products[decode_id(sku)]._replace(available=available)
+        return [products[sku] for sku in skus if sku in products]
+
+    def unknown(self, skus: Sequence[str]) -> dict[str, str]:
+        """Return a sentence for each unknown SKU. The first `MAX_NEAREST_MATCHES` also name the nearest known one."""
+        known = self._known(skus)
+        sentences = {sku: f"The SKU {sku} is unknown." for sku in skus if sku not in known}
+        for sku in list(sentences)[:MAX_NEAREST_MATCHES]:
+            if match := self._nearest(sku[:MAX_ID_LENGTH]):
+                name = self.names([match]).get(match)
+                sentences[sku] += f" Did you mean {match} ({name})?" if name else f" Did you mean {match}?"
+        return sentences
+
+    def _nearest(self, sku: str) -> str | None:
+        """Compare only the SKUs that are one typing error away or sort next to this one, which indexes can find."""
+        spellings = {sku.lower(), sku.upper(), *_typing_errors(sku)}
+        lowercase = {spelling.lower() for spelling in spellings}
+        configured = [other for other in self.configured if other.lower() in lowercase]
+        candidates = {other.lower(): other for other in sorted([*self._similar(sku, spellings, 20), *configured])}
+        matches = get_close_matches(sku.lower(), candidates, n=1, cutoff=0.65)
+        return candidates[matches[0]] if matches else None
+
+    def _similar(self, sku: str, spellings: Iterable[str], limit: int) -> list[str]:
+        models = self.stock.models.on_primary()
+        found = models.similar_skus(encode_id(sku), [encode_id(text) for text in spellings], limit=limit)
+        return [decode_id(other) for other in found]
+
+    def _known(self, skus: Iterable[str]) -> dict[str, Product]:
+        wanted = set(skus)
+        products = {sku: Product(sku, self.configured[sku], None) for sku in wanted if sku in self.configured}
+        rows = self.stock.models.on_primary().products([encode_id(sku) for sku in wanted]) if wanted else []
+        for encoded, name, available in rows:
+            sku = decode_id(encoded)
+            products[sku] = Product(sku, self.configured.get(sku) or name, available)
+        return products
+
+
+def _typing_errors(sku: str) -> set[str]:
+    """Return the texts with one character omitted, added, replaced, or exchanged with the next one."""
+    spellings = set()
+    for index in range(len(sku) + 1):
+        start = sku[:index]
+        rest = sku[index:]
+        spellings.add(start + rest[1:])
+        spellings.add(start + rest[1:2] + rest[:1] + rest[2:])
+        for character in _SKU_CHARACTERS:
+            spellings.add(start + character + rest)
+            spellings.add(start + character + rest[1:])
+    return spellings
+
+
+def _in_any_case(word: str) -> str:
+    """Return a regular expression that lists both cases, because a database's locale may know only ASCII letters."""
+    return "".join(f"(?:{char.lower()}|{char.upper()})" if char.isalpha() else re.escape(char) for char in word)
+
+
+def _matches_all(patterns: Sequence[str], name: str) -> bool:
+    return all(re.search(pattern, name) for pattern in patterns)

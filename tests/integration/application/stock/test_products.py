@@ -1,0 +1,157 @@
+"""The names of products: their read model, the search for SKUs, and the lines that edits and exchanges add."""
+
+from contextlib import ExitStack
+
+import psycopg
+import pytest
+
+from orderwright import commands
+from orderwright.application.commands.result import KeyConflict, Status
+from orderwright.application.ports.bundles import RecipeChange
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.bundles import Component, expand_lines
+from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.order import OrderEdited
+from orderwright.domain.process import Policy
+from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.infrastructure.postgres.projections import verify
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
+from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
+from tests.kit.event_histories import envelopes, store_events
+from tests.kit.orders import NOON, an_order, eur
+from tests.kit.paths import ROOT
+from tests.kit.postgres.projections import catch_up, execute
+from tests.kit.shop.pipeline import drive
+
+NAMES = "SELECT sku, name FROM product_names_v1"
+SET = (Component(sku="cup", quantity=2), Component(sku="tray", quantity=1, name="Oak tray"))
+
+
+def line(sku, name="", number=1, **fields):
+    return OrderLine(number=number, sku=encode_id(sku), name=name, quantity=1, amount=1000, **fields)
+
+
+def history():
+    components, bundles = expand_lines([line("set", "Tea set")], {"set": SET}, 2)
+    edit = OrderEdited(number=1, units=(), lines=(line("lid", "Lid", 3),), total=eur(3000), stood_down=(), at=NOON)
+    return [
+        ("order-a", an_order(line("cup", "Old cup"), line("guide", "Care guide", 2, digital=True), order_id="a")),
+        ("order-b", an_order(line("cup", "Cup"), line("cup", "Blue cup", 2), order_id="b")),
+        ("order-c", an_order(*components, order_id="c", bundles=bundles)),
+        ("order-d", an_order(line("guide", digital=True), line("font", "", 2, digital=True), order_id="d")),
+        ("order-e", an_order(line("typo"), order_id="e")),
+        ("order-a", edit),
+    ]
+
+
+LATEST = {"cup": "Cup", "guide": "Care guide", "set": "Tea set", "tray": "Oak tray", "font": "", "lid": "Lid"}
+
+
+@pytest.fixture
+def make_runtime(database):
+    with ExitStack() as stack:
+        yield lambda **settings: stack.enter_context(
+            Runtime(load({"database_url": database, "broker_url": "memory://", **settings})[0])
+        )
+
+
+@pytest.mark.parametrize("page", [1, 100])
+def test_the_latest_name_wins_and_a_line_without_a_name_erases_none(database, page):
+    store_events(database, history())
+    catch_up(database, page=page, models=["overview"])
+    assert dict(execute(database, NAMES)) == LATEST
+    assert verify(database, ["overview"]) == []
+
+
+def test_a_partition_that_lags_does_not_bring_an_old_name_back(database):
+    with psycopg.connect(database) as connection:
+        for envelope in reversed(list(envelopes(history()[:2]))):
+            READ_MODELS["overview"].apply(PostgresRowStore(connection), [envelope])
+    assert dict(execute(database, NAMES))["cup"] == "Cup"
+
+
+def test_the_migration_derives_the_names_from_existing_orders(database):
+    store_events(database, history())
+    catch_up(database, models=["overview"])
+    with psycopg.connect(database) as connection:
+        connection.execute("DROP TABLE product_names_v1")
+        connection.execute(next(ROOT.glob("migrations/*_product_names.sql")).read_bytes())
+    assert dict(execute(database, NAMES)) == LATEST
+    assert verify(database, ["overview"]) == []
+
+
+def test_products_are_found_by_sku_and_by_name_and_unknown_skus_get_the_nearest_match(shop, database, make_runtime):
+    names = {"TEE-NAVY-S": "T-shirt, navy, S", "TEE-NAVY-M": "T-shirt (navy), M", "ЧАЙ 1": "Зелёный чай", "cup": "Cup"}
+    shop.place_lines("o1", *(line(sku, name, number) for number, (sku, name) in enumerate(names.items(), 1)))
+    for sku, units, warehouse in (("TEE-NAVY-S", 3, "north"), ("TEE-NAVY-S", 4, "south"), ("cup", 5, "north")):
+        shop.receive(sku, units, warehouse)
+    shop.receive("tray", 9)
+    shop.store.bundles.save([RecipeChange("set", SET, "defined")], "test")
+    catch_up(database)
+    supplier = {"id": "print", "track_stock": False, "skus": ["POSTER"]}
+    products = make_runtime(
+        products={"cup": {"name": "Stoneware mug"}, "TEE-NAVY-S": {"weight_g": 150}, "*": {"name": "Any"}},
+        warehouses=[{"id": "north"}, supplier],
+    ).queries.products
+
+    assert products.names(["cup", "TEE-NAVY-S", "tray", "x"]) == {
+        "cup": "Stoneware mug",
+        "TEE-NAVY-S": names["TEE-NAVY-S"],
+    }
+    assert products.suggest("tee-n", 10) == [
+        ("TEE-NAVY-M", names["TEE-NAVY-M"], None),
+        ("TEE-NAVY-S", names["TEE-NAVY-S"], 7),
+    ]
+    assert products.suggest("se", 10) == [("set", "", 2)]
+    searches = {
+        "(NAVY) shirt": ["TEE-NAVY-M"],
+        "зелёный": ["ЧАЙ 1"],
+        "чай 1": ["ЧАЙ 1"],
+        "mug": ["cup"],
+        "pos": ["POSTER"],
+    }
+    searches |= {text: [] for text in ("%", "_", ".*", "\\", "[", "ß", "\0")}
+    assert {text: products.search(text, 10) for text in searches} == searches
+    assert products.search("t", 2) == ["TEE-NAVY-M", "TEE-NAVY-S"]
+    assert products.unknown(["tray", "set", "POSTER", "tee-navy-s", "EE-NAVY-S", "POTSER", "lamp", "*"]) == {
+        "tee-navy-s": "The SKU tee-navy-s is unknown. Did you mean TEE-NAVY-S (T-shirt, navy, S)?",
+        "EE-NAVY-S": "The SKU EE-NAVY-S is unknown. Did you mean TEE-NAVY-S (T-shirt, navy, S)?",
+        "POTSER": "The SKU POTSER is unknown. Did you mean POSTER?",
+        "lamp": "The SKU lamp is unknown.",
+        "*": "The SKU * is unknown.",
+    }
+
+
+def test_an_edit_stores_the_names_and_its_repeat_is_a_duplicate_after_a_name_changed(shop, database, make_runtime):
+    shop.policy = Policy(sender="person")
+    shop.place_lines("names", line("lid", "Lid"), line("set", "Tea set", 2), line("cup", "Cup", 3))
+    shop.place_lines("o1", line("pot", "Pot"))
+    shop.store.bundles.save([RecipeChange("set", SET, "defined")], "test")
+    catch_up(database)
+    add = [commands.NewLine(sku=sku, name=name, quantity=1, amount=0) for sku, name in (("set", ""), ("lid", "Own"))]
+    edit = commands.EditOrder("o1", swap=[commands.Swap(line=1, sku="lid")], add=add)
+
+    make_runtime().handler().execute(edit, actor="staff", key="k")
+
+    lines = shop.view("o1").order.editing
+    assert [line.name for line in lines.ordered_lines()] == ["Lid", "Tea set", "Own"]
+    assert [line.name for line in lines.lines if line.bundle] == ["Cup", "Oak tray"]
+    handler = make_runtime(products={"lid": {"name": "Glass lid"}}).handler()
+    assert handler.execute(edit, actor="staff", key="k").status is Status.DUPLICATE
+    renamed = commands.EditOrder("o1", swap=[commands.Swap(line=1, sku="lid", name="Other")], add=add)
+    with pytest.raises(KeyConflict):
+        handler.execute(renamed, actor="staff", key="k")
+
+
+def test_an_exchange_stores_the_name_of_the_new_product(shop, make_runtime):
+    shop.receive("cup")
+    shop.place_lines("o1", line("cup", "Cup"))
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    handler = make_runtime(products={"pot": {"name": "Teapot"}}).handler()
+    handler.execute(commands.CreateReturn("o1", lines={1: 1}), actor="staff")
+    handler.execute(
+        commands.ReceiveReturn("o1", number=1, restock=False, resolution="replace", skus={1: "pot"}), actor="staff"
+    )
+    assert [line.name for line in shop.view("o1-R1").placed.lines] == ["Teapot"]
