@@ -5,7 +5,7 @@ Each input has its own released grammar, which must keep its meaning. The table 
 | Function                       | Input                      | `5`   | `5.5` | `5.50` | `1,040.50` | `1,040` |
 |--------------------------------|----------------------------|-------|-------|--------|------------|---------|
 | `parse_decimal_or_minor_units` | `--amount`                 | 0.05  | error | 5.50   | error      | error   |
-| `parse_exact_decimal`          | `--fee`, order edits       | error | error | 5.50   | error      | error   |
+| `parse_exact_decimal`          | `--fee`, `orders edit`     | error | error | 5.50   | error      | error   |
 | `parse_major_units`            | Dashboard forms            | 5.00  | 5.50  | 5.50   | error      | error   |
 | `parse_grouped_amount`         | Stripe's payments export   | 5.00  | 5.50  | 5.50   | 1040.50    | 1040.00 |
 | `parse_spreadsheet_amount`     | Imported order files       | 5.00  | 5.50  | 5.50   | 1040.50    | error   |
@@ -25,7 +25,7 @@ SCIENTIFIC_NOTATION = re.compile(r"[0-9](?:[.,][0-9]+)?[Ee]\+[0-9]+|[0-9][.,][0-
 CURRENCY_SYMBOLS = {"€": "EUR", "£": "GBP", "₹": "INR", "円": "JPY", "zł": "PLN"}
 
 _DECIMAL_OR_MINOR_UNITS = re.compile(r"([0-9]{1,15})(?:[.,]([0-9]+))?", re.ASCII)
-_MAJOR_UNITS = re.compile(r"([0-9]{1,12})(?:([.,])([0-9]+))?")
+_MAJOR_UNITS = re.compile(r"([0-9]{1,15})(?:([.,])([0-9]+))?")
 _MAX_NUMBER_LENGTH = 40
 _MAX_NUMBER = 10**13
 _UNIT = r"[A-Z]{3}|[A-Z]{0,2}\$|[€£¥￥₹₩₺円]|kr\.?|zł|Kč|Ft|Fr\.|Rs\.?"
@@ -69,9 +69,8 @@ def parse_major_units(text: str, currency: str, *, field: str = "amount", allow_
     whole, separator, fraction = match.groups("") if match else ("", "", "")
     if not whole or len(fraction) > decimals or (separator == "," and len(fraction) == 3):
         example = f"1200 or 12.{'5'.ljust(decimals, '0')}" if decimals else "1200"
-        raise CommandRefused(
-            f"enter the amount in {currency} without thousands separators, such as {example}", field=field
-        )
+        rules = f"without thousands separators and with {f'at most {decimals}' if decimals else 'no'} decimal places"
+        raise CommandRefused(f"enter the amount in {currency} {rules}, such as {example}", field=field)
     if not (amount := int(whole + fraction.ljust(decimals, "0"))) and not allow_zero:
         raise CommandRefused("must be more than zero", field=field)
     return amount

@@ -84,11 +84,11 @@ def run_scenario(program: Program, simulator: Simulator, user: DashboardDriver) 
     """Process most orders normally, then submit the rest during the outage."""
     orders = list(islice(northwind.order_lines(), ORDERS))
     submit(program, orders[:ORDERS_BEFORE_OUTAGE])
-    user.click_link("Pipeline")
+    user.visit("/pipeline")
     user.wait_for_text(*EARLY_STAGES_EMPTY, "planned 0", within_s=TIMEOUT_S)
     simulator.behave(**OUTAGE)
     submit(program, orders[ORDERS_BEFORE_OUTAGE:])
-    user.click_link("Pipeline")
+    user.visit("/pipeline")
     user.wait_for_text(*EARLY_STAGES_EMPTY, "calls blocked", "circuit breaker (1)", within_s=TIMEOUT_S)
 
 

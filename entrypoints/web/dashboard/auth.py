@@ -53,7 +53,7 @@ class Authenticator:
         if self._header and (name := request.headers.get(self._header)) and self._proxy.sent(request):
             user = self._users.find(name)
             if user is None:
-                raise CommandRefused(f"{name!a} is not a dashboard user; add the account with `orderwright users add`")
+                raise CommandRefused(f"{name!a} is not a dashboard user; ask an administrator to add the account")
             return CurrentUser(user.name, Role(user.role))
         if token := _token(request):
             user = self._users.session(_token_hash(token), record_activity=REFRESH_HEADER not in request.headers)

@@ -2,16 +2,19 @@
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import StrEnum
 from typing import TypeVar
 
 from werkzeug import Request
 
+from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.application.submission.validation_errors import Refusal
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.formatting import money
 
 E = TypeVar("E", bound=StrEnum)
 
@@ -52,6 +55,15 @@ def required_number(request: Request, name: str, *, minimum: int, maximum: int) 
     if not request.form.get(name, "").strip():
         raise CommandRefused("a number is required; enter 0 if there are no units", field=name)
     return number
+
+
+def parse_amount(text: str, currency: str, field: str, *, allow_zero: bool = False) -> int:
+    """Convert any form's amount to minor units. Only text exactly as a page prints it may have a symbol or groups."""
+    with suppress(CommandRefused):
+        printed = parse_major_units(re.sub("^[^0-9]*|,", "", text), currency, allow_zero=allow_zero)
+        if money(printed, currency) == text.strip():
+            return printed
+    return parse_major_units(text, currency, field=field, allow_zero=allow_zero)
 
 
 def field_errors(error: CommandRefused) -> dict[str, str]:

@@ -12,7 +12,7 @@ from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.currencies import EXPONENTS
 
 _ENGLISH = Locale("en")
-_CODE_BEFORE_DIGIT = re.compile(r"(?<=[A-Z])(?=[0-9])")
+_CODE_BEFORE_DIGIT = re.compile(r"(?:(?<=[A-Z])|(?<=[a-z]\.))(?=[0-9])")  # as in CHF and Cg.
 _MACHINE_FORMATS = re.compile(
     r"(?<![\w-])(?P<currency>[A-Z]{3}) (?P<whole>-?[0-9]{1,18})(?:\.(?P<fraction>[0-9]+))?(?![.,-]?\w)"
     r"|\b(?P<time>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}(?::[0-9]{2})?) UTC\b"

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 
 from werkzeug import Request
 
-from orderwright.application.amounts import parse_price
 from orderwright.application.commands.result import Effect, OrderChanged
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
@@ -17,7 +16,7 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import Money, Units, by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, parse_id, whole_number
 from orderwright.entrypoints.web.dashboard.orders import form_lines
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.route_types import action_routes
@@ -92,7 +91,7 @@ def _swap(request: Request, number: int, currency: str) -> Swap | None:
         sku=_sku(request, prefix + "sku"),
         name=_text(request, prefix + "name"),
         quantity=_units(request, prefix + "units") if _text(request, prefix + "units") else None,
-        amount=parse_price(price, currency, prefix + "price") if price else None,
+        amount=parse_amount(price, currency, prefix + "price", allow_zero=True) if price else None,
     )
 
 
@@ -101,7 +100,7 @@ def _new_line(request: Request, row: int, currency: str) -> NewLine:
     return NewLine(
         sku=_sku(request, prefix + "sku"),
         quantity=_units(request, prefix + "units"),
-        amount=parse_price(_text(request, prefix + "price"), currency, prefix + "price"),
+        amount=parse_amount(_text(request, prefix + "price"), currency, prefix + "price", allow_zero=True),
         name=_text(request, prefix + "name"),
         weight_g=whole_number(request, prefix + "weight", maximum=MAX_WEIGHT),
     )

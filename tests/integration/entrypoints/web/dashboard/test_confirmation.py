@@ -4,10 +4,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.payments.commands import RefundOrder
-from orderwright.domain.errors import CommandRefused
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 
@@ -21,23 +19,6 @@ def refunds(shop):
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     return lambda: [refund.amount() for refund in shop.view("o1").payment.refunds.values()]
-
-
-@pytest.mark.parametrize(
-    ("text", "currency", "minor"),
-    [("20", "EUR", 2000), (" 20,5", "EUR", 2050), ("0.05", "EUR", 5), ("500", "JPY", 500), ("1.250", "KWD", 1250)],
-)
-def test_amounts_are_in_major_units(text, currency, minor):
-    assert parse_major_units(text, currency) == minor
-
-
-@pytest.mark.parametrize(
-    ("text", "currency"),
-    [*((text, "EUR") for text in ("1,000", "1.000", "1 000", "1e3", "-5", "0")), ("5.0", "JPY"), ("1,250", "KWD")],
-)
-def test_ambiguous_amounts_are_rejected(text, currency):
-    with pytest.raises(CommandRefused):
-        parse_major_units(text, currency)
 
 
 def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):

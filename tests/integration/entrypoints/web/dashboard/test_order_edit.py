@@ -14,7 +14,7 @@ from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive, order_placed_request
 from tests.kit.web.browser import ParsedPage
 
-LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7.00"}
+LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7"}
 
 
 @pytest.fixture
@@ -78,7 +78,7 @@ def test_a_conflict_keeps_the_input_and_needs_a_new_review(shop, placed, admin):
 def test_invalid_input_is_shown_at_its_field(shop, admin):
     shop.place("1")
     for fields, name in (
-        (LID | {"new_line_1_price": "7"}, "new_line_1_price"),
+        (LID | {"new_line_1_price": "7.000"}, "new_line_1_price"),
         (LID | {"new_line_1_units": ""}, "new_line_1_units"),
         ({"line_1_price": "5.00"}, "line_1_sku"),
         ({"line_1_sku": "lid", "line_1_units": "0"}, "line_1_units"),
