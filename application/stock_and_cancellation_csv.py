@@ -1,12 +1,13 @@
 """Read stock quantities and order cancellations from CSV files. Errors name the line of the invalid row."""
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from orderwright.application.files.csv_reader import Column, Row, Table, normalize_header
+from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
+from orderwright.application.files.text_files import MemoryFile, TextLines
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason
@@ -64,7 +65,7 @@ class StockTable:
     Iteration collects warnings about skipped rows and a guessed encoding.
     """
 
-    path: Path
+    path: Path | MemoryFile
     column: str
     extra_columns: Sequence[Column] = ()
     signed: bool = False
@@ -118,6 +119,39 @@ class StockTable:
         if count and has_only_flags and (header.endswith("?") or is_woocommerce):
             problem = f"the column {header[:40]!r} is a flag, not a quantity; export the number of units too"
             raise CommandRefused(problem, field=str(self.path))
+
+
+def pasted_table(text: str) -> MemoryFile:
+    """Return pasted or typed lines as a file for `StockTable`. Lines without a header are a SKU and its quantity.
+
+    The first line determines the delimiter. In a line without it, the last space separates the two values.
+    """
+    if _has_header(text):
+        return MemoryFile(text.encode())
+    first = text.strip().partition("\n")[0]
+    delimiter = next((sign for sign in "\t;|," if sign in first), "\t")
+    lines = [line if delimiter in line else delimiter.join(line.rsplit(maxsplit=1)) for line in text.split("\n")]
+    text = "\n".join(lines)
+    if _has_header(text):
+        return MemoryFile(text.encode())
+    if delimiter in first.strip(f"{delimiter} ").partition(delimiter)[2]:
+        raise CommandRefused("there are more than two columns; add a first line that names them, with SKU and Quantity")
+    return MemoryFile(f"sku{delimiter}quantity\n{text}".encode(), added_lines=1)
+
+
+def _has_header(text: str) -> bool:
+    candidates = header_candidates(TextLines(MemoryFile(text.encode())))
+    names = {normalize_header(name) for cells in candidates for name in cells}
+    return SKU.is_among(names) or COUNT.is_among(names) or "product" in names
+
+
+def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:
+    """Sum the rows of the same warehouse, SKU and `extra_keys`."""
+    merged: dict[tuple[str, ...], StockRow] = {}
+    for row in rows:
+        key = (row.warehouse, row.sku, *(row.extra[name] for name in extra_keys))
+        merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
+    return list(merged.values())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from orderwright.application.files.text_files import TextLines, UnreadableTextError, strip_invisible
+from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError, strip_invisible
 from orderwright.domain.errors import CommandRefused
 
 T = TypeVar("T")
@@ -54,7 +54,7 @@ class Row(NamedTuple):
 class Table:
     """A CSV file with a header row. The encoding and delimiter are detected; titles and blank rows are skipped."""
 
-    def __init__(self, path: Path, columns: Sequence[Column]) -> None:
+    def __init__(self, path: Path | MemoryFile, columns: Sequence[Column]) -> None:
         self._path = path
         self._columns = columns
         self._warnings: list[str] = []
@@ -215,6 +215,8 @@ class Table:
             raise CommandRefused(reason, field=self._at(start)) from None
 
     def _at(self, line: int) -> str:
+        if isinstance(self._path, MemoryFile):
+            return f"line {line - self._path.added_lines}"
         return f"{self._path} line {line}"
 
 

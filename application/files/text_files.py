@@ -12,8 +12,10 @@ import io
 import json
 import re
 from collections.abc import Generator, Iterable, Iterator
+from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
+from typing import ClassVar
 
 from orderwright.domain.errors import OrderwrightError
 
@@ -31,6 +33,25 @@ _INVISIBLE = re.compile(r"[\u00ad\u061c\u200b\u200e\u200f\u202a-\u202d\u2060\u20
 
 class UnreadableTextError(OrderwrightError):
     """The input cannot be read as text. The message gives the likely cause."""
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryFile:
+    """Pasted or uploaded content, which the readers accept in place of a path."""
+
+    NAME: ClassVar[str] = "the file"
+
+    content: bytes
+    added_lines: int = 0  # lines at the start that the user did not write, and that line numbers leave out
+
+    def __str__(self) -> str:
+        return self.NAME
+
+    def is_file(self) -> bool:
+        return True
+
+    def open(self, _mode: str, *, buffering: int) -> io.BytesIO:
+        return io.BytesIO(self.content)
 
 
 def detect_encoding(start: bytes) -> str:
@@ -84,7 +105,7 @@ class TextLines:
     or `UnreadableTextError` for compressed input or an overlong line.
     """
 
-    def __init__(self, path: Path, encoding: str | None = None) -> None:
+    def __init__(self, path: Path | MemoryFile, encoding: str | None = None) -> None:
         self.path = path
         self._encoding = encoding
         self.was_guessed = False

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import timedelta
 from functools import partial
 
 from orderwright.application.commands.handler import CommandHandler
@@ -13,7 +14,10 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_stock import CountHistory, CountStock
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.context import StockBook
+from orderwright.domain.stock import StockCounted
 from orderwright.domain.stock_count import is_large_loss
+
+REPEAT_WINDOW = timedelta(hours=24)
 
 
 @dataclass(slots=True)
@@ -26,6 +30,7 @@ class CountedSku:
     notice: str = ""
     has_warning: bool = False
     is_repeat: bool = False  # the count is already recorded
+    is_recorded: bool = False  # this run has recorded it
     affects_parcels: bool = False  # its write-off may change orders, so it needs its own transaction
     refusal: CommandRefused | None = None
     losing_orders: Sequence[str] = ()
@@ -49,6 +54,23 @@ class CountRun:
                 self.skus.append(sku)
             on_progress(len(self.skus), len(counts))
 
+    def skip_recent_repeats(self) -> None:
+        """Treat a count that equals its SKU's last one in `REPEAT_WINDOW` as a repeat.
+
+        A file that is submitted again without its time would otherwise add the units that have shipped since.
+        """
+        store = self.handler.store
+        changed = {sku.command.stream(): sku for sku in self.skus if sku.difference}
+        since = dict.fromkeys(changed, self.handler.now() - REPEAT_WINDOW)
+        rows = store.read(store.stock.versions_before(since)) if since else ()
+        latest = {row.stream: row.event for row in rows if isinstance(row.event, StockCounted)}
+        for stream, earlier in latest.items():
+            sku = changed[stream]
+            if sku.command.quantity == earlier.quantity:
+                sku.is_repeat = True
+                sku.difference = 0
+                sku.refusal = None
+
     def doubt(self) -> str:
         """Return why the counts as a whole need confirmation. A failed export often lists every SKU with 0."""
         recorded = sum(sku.recorded for sku in self.skus)
@@ -70,8 +92,12 @@ class CountRun:
                     execute(StockBatch(together))
                 except CommandRefused:  # something has changed since the review
                     separate = list(batch)
+                else:
+                    for sku in batch:
+                        sku.is_recorded = not sku.affects_parcels
             for sku in separate:
                 _record_one(sku, execute)
+                sku.is_recorded = not (dry_run or sku.refusal)
             done += len(batch)
             on_progress(done, len(pending))
 

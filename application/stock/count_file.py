@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from orderwright.application import stock_and_cancellation_csv as files
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
-from orderwright.application.files.text_files import TextLines, UnreadableTextError
+from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -39,7 +39,7 @@ class CountFile:
     `locations` selects from an export. `reserved` has a shop's reserved units by SKU, to be added to its export.
     """
 
-    path: Path
+    path: Path | MemoryFile
     warehouse: str = ""
     locations: Sequence[str] = ()
     reserved: Mapping[str, int] | None = None
@@ -51,6 +51,8 @@ class CountFile:
         excludes_reserved = layout is not None and layout.excludes_reserved
         if self.reserved is not None and not excludes_reserved:
             raise CommandRefused("--add-reserved is only for exports that omit the units of open orders; remove it")
+        if excludes_reserved and isinstance(self.path, MemoryFile):  # the dashboard cannot add those units
+            raise CommandRefused("this export omits the units of open orders, so it is not a count of the shelves")
         if self.reserved is None and excludes_reserved:
             self.warnings.append("warning: the export omits the units of open orders; --add-reserved SHOP adds them")
         if layout is None:
@@ -101,7 +103,10 @@ class CountFile:
             unplaced = next(row for row in rows if not row.warehouse)
             raise CommandRefused("the location is empty; enter a value", field=unplaced.location)
         if len(places) > 1 and not self.locations:
-            raise CommandRefused(f"the file has stock at several locations ({names}); select yours with --location")
+            advice = (
+                "keep only the rows of one" if isinstance(self.path, MemoryFile) else "select yours with --location"
+            )
+            raise CommandRefused(f"the file has stock at several locations ({names}); {advice}")
         selected = set() if self.locations else set(places)
         for location in self.locations:
             parts = {place for place in places if f"{place}/".casefold().startswith(f"{location}/".casefold())}
@@ -111,7 +116,7 @@ class CountFile:
         return [row._replace(warehouse=self.warehouse) for row in rows if row.warehouse in selected]
 
 
-def _detect_layout(path: Path) -> _Layout | None:
+def _detect_layout(path: Path | MemoryFile) -> _Layout | None:
     """Return the layout of an export, or None for any other file. A pipe can be read only once, so it is no export."""
     with suppress(UnreadableTextError):  # reading the rows reports it
         for names in header_candidates(TextLines(path)) if path.is_file() else ():

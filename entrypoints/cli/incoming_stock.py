@@ -124,7 +124,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
         rows = [stock_input.single_row(origin, sku, quantity)]
     else:
         rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
-        rows = [row for row in stock_input.merge_rows(rows) if row.units]
+        rows = [row for row in files.merge_rows(rows) if row.units]
         stock_input.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))
     commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
@@ -224,7 +224,7 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
             )
         rows.append(row._replace(extra={"delivery": name, "date": day}))
     stock_input.require_rows(rows, table.path)
-    return stock_input.merge_rows(rows, "delivery")
+    return files.merge_rows(rows, "delivery")
 
 
 def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"], *, key: str, dry_run: bool) -> int:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable
+from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
@@ -89,7 +89,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     checked_id(delivery, "--delivery")
     if file is not None:
         rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
-        return _receive_rows(cli, stock_input.merge_rows(rows), delivery, part, dry_run=dry_run)
+        return _receive_rows(cli, merge_rows(rows), delivery, part, dry_run=dry_run)
     row = stock_input.single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
@@ -192,7 +192,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             stock_input.check_warehouses(cli, runtime, [row])
             return report(cli, request(row), adjust_row(row), dry_run=dry_run)
         table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
-        rows = stock_input.merge_rows(stock_input.read_rows(cli, table, sku, quantity))
+        rows = merge_rows(stock_input.read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
         stock_input.check_warehouses(cli, runtime, rows)

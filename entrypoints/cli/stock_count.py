@@ -12,7 +12,7 @@ import typer
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock.count_file import CountFile
-from orderwright.application.stock_and_cancellation_csv import StockRow
+from orderwright.application.stock_and_cancellation_csv import StockRow, merge_rows
 from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -143,7 +143,7 @@ def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow
         cli.echo(f"{row.location}: skipped, because {decode_id(row.sku)} has negative stock ({row.units}); count it")
     rows = [row for row in rows if (row.warehouse, row.sku) not in negative]
     stock_input.require_rows(rows, table.path)
-    merged = stock_input.merge_rows(rows)
+    merged = merge_rows(rows)
     if len(merged) < len(rows):
         cli.echo(f"{len(rows) - len(merged)} row(s) repeat a SKU, so their quantities were added to its first row")
     return merged, bool(negative)

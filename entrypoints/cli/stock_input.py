@@ -1,7 +1,6 @@
 """Arguments, files and checks that the `orderwright stock` commands share."""
 
-from collections.abc import Iterable, Sequence
-from pathlib import Path
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -60,18 +59,9 @@ def read_rows(cli: Cli, table: "StockTable | CountFile", *arguments: object) -> 
     return rows
 
 
-def require_rows(rows: Sequence[object], file: Path) -> None:
+def require_rows(rows: Sequence[object], file: object) -> None:
     if not rows:
         raise CommandRefused("the file has no rows that can be used", field=str(file))
-
-
-def merge_rows(rows: Iterable[StockRow], *extra_keys: str) -> list[StockRow]:
-    """Sum the rows of the same warehouse, SKU and `extra_keys`."""
-    merged: dict[tuple[str, ...], StockRow] = {}
-    for row in rows:
-        key = (row.warehouse, row.sku, *(row.extra[name] for name in extra_keys))
-        merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
-    return list(merged.values())
 
 
 def check_warehouses(cli: Cli, runtime: "Runtime", rows: Sequence[StockRow], *, strict: bool = False) -> None:

@@ -80,8 +80,9 @@ class Dashboard:
 
     def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
         environ["PATH_INFO"] = current_path(environ.get("PATH_INFO", ""))
-        request, zone = _Request(environ), self._services.runtime.settings.zone
-        response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ), zone))
+        zone = self._services.runtime.settings.zone
+        with _Request(environ) as request:  # closes uploaded files
+            response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ), zone))
         for name, value in SECURITY_HEADERS.items():
             response.headers.setdefault(name, value)
         if response.status_code == 503:

@@ -11,7 +11,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.files.csv_reader import Column
-from orderwright.application.stock_and_cancellation_csv import REASON, StockTable, parse_units, read_cancellations
+from orderwright.application.stock_and_cancellation_csv import (
+    REASON,
+    StockTable,
+    parse_units,
+    pasted_table,
+    read_cancellations,
+)
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 
@@ -160,3 +166,42 @@ def test_a_file_that_is_cut_off_inside_a_row_is_rejected_or_gets_a_warning(tmp_p
 def test_a_cancellation_that_is_cut_off_does_not_cancel_the_whole_order(save):
     with pytest.raises(CommandRefused, match="line 2: the file appears to be cut off"):
         read_cancellations(save("order_id,line,quantity\nA-1"))
+
+
+def pasted(text):
+    return [(row.location, row.sku, row.units) for row in StockTable(pasted_table(text), "quantity", warehouse="MAIN")]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "CUP\t12\nPOT\t3\n",
+        "CUP\t12\t\t\nPOT\t3\t\t\n",
+        "CUP 12\n  POT   3 \n",
+        "CUP, 12\nPOT 3\n",
+        "CUP;12,00\nPOT;3\n",
+        "CUP 12\nPOT\t3\n\n",
+    ],
+)
+def test_pasted_lines_need_no_header(text):
+    assert pasted(text) == [("line 1", "CUP", 12), ("line 2", "POT", 3)]
+
+
+@pytest.mark.parametrize("text", ["sku qty\nCUP 12\n", "Qty\tName\tItem no\n12\tCup, blue\tCUP\n"])
+def test_pasted_lines_can_have_a_header(text):
+    assert pasted(text) == [("line 2", "CUP", 12)]
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("CUP\t42\t12\n", "more than two columns"),
+        ("CUP,1,200\n", "more than two columns"),
+        ("CUP 12\nPOT 1,200\n", "line 2: .* could be a thousands separator"),
+        ("CUP 12\nPOT\n", "line 2: quantity must be a whole number"),
+        ("CUP\t12\nPOT\t3\t4\n", "line 2: the row has 3 cells"),
+    ],
+)
+def test_ambiguous_pasted_lines_are_refused(text, error):
+    with pytest.raises(CommandRefused, match=error):
+        pasted(text)
