@@ -441,19 +441,25 @@ class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
 class HandedOver(TimelineEvent, frozen=True, kw_only=True):
     """The parcel left the warehouse, so it can no longer be cancelled.
 
-    `scan_id` is the carrier's receipt. It is empty for digital goods and "collected" for a store pickup. It is
-    "untracked" if the warehouse bought the label and reported no tracking number.
+    `scan_id` is the carrier's receipt, or the tracking number if the shipment was reported. It is empty for digital
+    goods, "collected" for a store pickup, and "untracked" if the warehouse reported no number for its own label.
     """
 
     key: str
     scan_id: str
     at: datetime
 
+    def is_reported(self) -> bool:
+        """Return whether the shipment was reported, rather than the result of a request to the carrier."""
+        return self.key.endswith(":shipped")
+
     def summary(self) -> str:
         if self.scan_id == COLLECTED:
             return "collected by the customer"
-        if self.scan_id == UNTRACKED:
+        if self.is_reported() and self.scan_id in {UNTRACKED, ""}:
             return "shipped without a tracking number"
+        if self.is_reported():
+            return f"reported as shipped, tracking number {self.scan_id}"
         return f"accepted by the carrier, scan {self.scan_id}" if self.scan_id else "fulfilled digitally"
 
 

@@ -260,11 +260,13 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     shipping: int = 0
     request_digest: str = ""
 
+    def total(self) -> Money:
+        """Return the sum of the shares."""
+        return sum([share.amount for share in self.shares[1:]], self.shares[0].amount)
+
     def summary(self) -> str:
-        total = sum(share.amount.amount for share in self.shares)
-        amount = Money(amount=total, currency=self.shares[0].amount.currency)
         goods = f" for {format_units(self.units)}" if self.units else ""
-        return f"{format_money(amount)}{goods} to be refunded, reason {self.reason}"
+        return f"{format_money(self.total())}{goods} to be refunded, reason {self.reason}"
 
 
 class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):

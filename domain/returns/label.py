@@ -19,7 +19,7 @@ class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"label for return {self.number} ordered"
+        return f"return {self.number} gets a label if it is approved"
 
 
 class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):

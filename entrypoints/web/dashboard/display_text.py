@@ -153,12 +153,27 @@ _EVENTS = {
     "StepDiscarded": "Failure discarded",
     "StepRestored": "Failure reopened",
 }
+_ACTORS = {
+    "web": "A staff member",
+    "cli": "An operator",
+    "customer": "The customer",
+    "shop": "The shop",
+    "import": "The shop",
+}
 _KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
 
 
 def status(name: str) -> str:
     """Return the display name of a stored status."""
     return _STATUSES.get(name) or spaced(name).lower()
+
+
+def actor_name(actor: str) -> str:
+    """Return the name of an event's actor for people, such as `ada` for `web:ada`."""
+    kind, _, name = actor.partition(":")
+    if name and kind in {"web", "cli"}:
+        return name
+    return f"The API client {name}" if name and kind == "api" else _ACTORS.get(kind, actor)
 
 
 def kind_label(kind: Kind) -> str:
