@@ -41,6 +41,14 @@ class DashboardDriver:
     def click_link(self, link: str, *, beside: str = "") -> None:
         self._click(f"{_entry(beside)}//a[normalize-space()='{link}']")
 
+    def choose(self, link: str) -> None:
+        """Follow a link of the order page. If only a menu has it, open that menu first."""
+        path = f"//main//a[normalize-space(text())='{link}']"
+        await_that(lambda: bool(self.browser.find_elements(By.XPATH, path)), lambda: f"{link} in: {self.text()}")
+        if not self.browser.find_elements(By.XPATH, f"{path}[not(ancestor::details)]"):
+            self._click(f"({path})[1]/ancestor::details/summary")
+        self._click(path)
+
     def click_button(self, button: str, *, beside: str = "") -> None:
         self._click(_button(button, beside))
 

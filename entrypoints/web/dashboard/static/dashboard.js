@@ -107,6 +107,15 @@ document.addEventListener("click", (event) => {
   if (event.detail > 1 && event.target.closest("form button")) event.preventDefault();
   if (event.target.closest("[data-print]")) window.print();
 });
+// Escape, or a click or the focus elsewhere, closes a menu. Its section then refreshes again.
+for (const type of ["click", "focusin", "keydown"]) {
+  document.addEventListener(type, ({ key, target }) => {
+    for (const menu of document.querySelectorAll(".menu[open]")) {
+      if (key === "Escape") menu.querySelector("summary").focus();
+      if (key === "Escape" || !menu.contains(target)) menu.open = false;
+    }
+  });
+}
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);
