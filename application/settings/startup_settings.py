@@ -506,6 +506,10 @@ class Settings(BaseModel):
     )
     api_token: SecretStr | None = Field(None, description="token that Client.connect() sends to the HTTP API")
     api_rate_limit: int = Field(200, ge=1, description="API requests per second, for each token and web process")
+    show_personal_data: bool = Field(
+        default=False,
+        description="show names, addresses and notes in the dashboard without a click, to the roles that may see them",
+    )
     web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
         "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
     )

@@ -169,5 +169,5 @@ def _next_steps(directory: Path, example_id: str) -> str:
         f"  {executable} stock show {data_dir_option}\n"
         f"  {executable} doctor {data_dir_option}\n"
         f"\nTo open the dashboard, run this{prerequisite} and follow the link that it prints:\n"
-        f"  {executable} web --serve dashboard --port 0 {data_dir_option}"
+        f"  ORDERWRIGHT_SHOW_PERSONAL_DATA=true {executable} web --serve dashboard --port 0 {data_dir_option}"
     )

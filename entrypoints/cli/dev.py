@@ -82,7 +82,7 @@ def dev(  # noqa: PLR0913 - one parameter per option
     Starts `orderwright run`, which includes the first worker, and the further workers, and restarts any that exit.
     Also starts the service simulator unless gateway_url is set. Shops are synchronized only if shipping is not
     simulated.
-    Unlike in production, outgoing webhooks can be sent to localhost by default.
+    Unlike in production, outgoing webhooks can be sent to localhost, and `show_personal_data` is on by default.
     With the `web` extra installed, the dashboard and the HTTP API are served at the printed URL, and the
     customer's page on its own port.
     """
@@ -212,6 +212,8 @@ def _environment(cli: Cli) -> dict[str, str]:
     """Return the environment for child processes, including settings passed as options."""
     overrides = {f"ORDERWRIGHT_{name.upper()}": value for name, value in cli.flags.items()}
     overrides["ORDERWRIGHT_WEBHOOK_ALLOWED_NETWORKS"] = dev_allowed_networks(cli)
+    if cli.loaded[1]["show_personal_data"] == "default":
+        overrides["ORDERWRIGHT_SHOW_PERSONAL_DATA"] = "true"
     if cli.config:
         overrides["ORDERWRIGHT_CONFIG"] = str(cli.config)
     return {**os.environ, **overrides}

@@ -95,6 +95,7 @@ def init(
         raise Usage(f"--group {group!r}: there is no such group") from None
 
     values = {name: secrets.token_urlsafe(32) for name in KEYS} | _given_values(cli)
+    values["show_personal_data"] = True
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)

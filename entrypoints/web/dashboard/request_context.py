@@ -32,8 +32,9 @@ class RequestContext:
         return requested
 
     def shows_personal_data(self) -> bool:
-        """Return whether orders and lists show personal data: on request."""
-        return self.reveals_personal_data()
+        """Return whether orders and lists show personal data: on request, or at once with `show_personal_data`."""
+        is_automatic = self.services.runtime.settings.show_personal_data and self.has_role(Role.OPERATE)
+        return self.reveals_personal_data() or is_automatic
 
     def log_access(self, what: str) -> None:
         """Log an access to personal data. An automatic refresh repeats an entry at most once an hour.
