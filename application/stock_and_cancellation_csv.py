@@ -107,7 +107,7 @@ class StockTable:
                     )
                 table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
                 continue
-            units = parse_units(quantity, self.column, location, signed=self.signed)
+            units = parse_units(quantity, "quantity", location, signed=self.signed)
             has_only_flags = has_only_flags and units in {0, 1}
             if count and units == total and (TOTAL.fullmatch(sku) or TOTAL.fullmatch(warehouse)):
                 raise CommandRefused("this looks like a totals row; remove it", field=location)

@@ -1,5 +1,6 @@
 """Query current stock levels by warehouse and SKU."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from orderwright.application.projections.query_interface import DeliveryRow, ReadModelRouter, ReadModels, StockRow
@@ -15,18 +16,19 @@ class StockQuery:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         after: tuple[str, str] | None = None,
         limit: int = 100_000,
         at_least: int | None = None,
     ) -> list[StockRow]:
-        """Return the rows that follow the cursor `after` (warehouse, SKU).
+        """Return the rows that follow the cursor `after` (warehouse, SKU). `skus` limits them to these SKUs.
 
         Reads the primary, unless `at_least` allows a replica that has reached that event position.
         """
 
         def read(models: ReadModels) -> list[StockRow]:
-            return models.stock(sku=sku, warehouse=warehouse, after=after, limit=limit)
+            return models.stock(sku=sku, skus=skus, warehouse=warehouse, after=after, limit=limit)
 
         if at_least is None:
             rows = read(self.models.on_primary())
@@ -49,6 +51,7 @@ class StockQuery:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         delivery: str | None = None,
         after: tuple[str, str, str] | None = None,
@@ -59,7 +62,7 @@ class StockQuery:
         As in `levels`, SKUs are encoded in the arguments and decoded in the rows.
         """
         models = self.models.on_primary()
-        rows = models.deliveries(sku=sku, warehouse=warehouse, delivery=delivery, after=after, limit=limit)
+        rows = models.deliveries(sku=sku, skus=skus, warehouse=warehouse, delivery=delivery, after=after, limit=limit)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def of_components(self, recipe: Recipe, warehouse: str | None = None) -> list[StockRow]:

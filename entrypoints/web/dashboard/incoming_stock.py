@@ -1,13 +1,14 @@
 """Dashboard views that list, announce, change and cancel incoming deliveries, and transfer stock."""
 
 from datetime import date
+from functools import partial
 
 from orderwright.application.projections.query_interface import DeliveryRow
 from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
 from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
-from orderwright.entrypoints.web.dashboard import stock
+from orderwright.entrypoints.web.dashboard import stock, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -27,8 +28,12 @@ def index(context: RequestContext) -> Page:
     after = None
     if len(cursor) == len(_KEY):
         after = cursor["after_warehouse"], parse_id(cursor["after_sku"]), cursor["after_delivery"]
+    if text := context.query_param("name"):
+        filters["name"] = text
+    skus = stock.skus_by_name(context)
     rows = queries.stock.deliveries(
         sku=parse_id(filters["sku"]) if "sku" in filters else None,
+        skus=skus,
         warehouse=filters.get("warehouse"),
         delivery=filters.get("delivery"),
         after=after,
@@ -37,8 +42,10 @@ def index(context: RequestContext) -> Page:
     next_page = None
     if len(rows) == stock.PAGE_SIZE:
         next_page = filters | {f"after_{name}": getattr(rows[-1], name) for name in _KEY}
-    data = {"rows": rows, "filters": filters, "this_page": filters | cursor, "next_page": next_page}
-    return Page("incoming.html", {**data, "overdue": queries.overdue_deliveries()})
+    data = {"filters": filters, "this_page": filters | cursor, "next_page": next_page}
+    return Page(
+        "incoming.html", {**data, **stock.named_rows(context, rows, skus), "overdue": queries.overdue_deliveries()}
+    )
 
 
 def line_form(name: str, context: RequestContext) -> Page:
@@ -77,12 +84,16 @@ def transfer(context: RequestContext) -> ViewResult:
     destination = context.request.form.get("destination", "")
     if destination not in stock.configured_warehouses(context):
         raise CommandRefused("select the warehouse that will receive the units", field="destination")
-    item = stock.stock_item(context)
-    command = TransferStock(*item, destination=destination, delivery=_delivery(context), date=_date(context))
+    create = partial(TransferStock, destination=destination, delivery=_delivery(context), date=_date(context))
+    subject = f"Transfer {_delivery(context)}"
+    if stock_lines.has_lines(context):
+        action = f"Transfer {{units}} from {context.request.form['warehouse']} to {destination}"
+        return stock_lines.StockLines(context, create, subject, action).confirm("Stock transferred.")
+    command = create(*stock.stock_item(context))
     repeat = CommandRefused(
         "these units were already sent under this ID; give a further transfer a new ID", field="delivery"
     )
-    return stock.confirm_change(context, command, f"Transfer {command.delivery}", "Stock transferred.", repeat)
+    return stock.confirm_change(context, command, subject, "Stock transferred.", repeat)
 
 
 def _line(context: RequestContext, warehouse: str, sku: str, delivery: str) -> DeliveryRow | None:

@@ -1,16 +1,20 @@
 """Dashboard views that list stock levels, and receive, adjust and count stock."""
 
+from collections.abc import Sequence
 from datetime import datetime
+from functools import partial
 
 from werkzeug.datastructures import ImmutableMultiDict
 
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.stock_command import StockCommand
+from orderwright.application.projections.query_interface import DeliveryRow, StockRow
 from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard import formatting
+from orderwright.domain.id_encoding import encode_id
+from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_number, required_reason
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
@@ -18,23 +22,46 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
 PAGE_SIZE = 100
+MAX_NAME_MATCHES = 1_000
+MAX_SEARCH_LENGTH = 100
 MAX_QUANTITY = 999_999_999
 
 
 def index(context: RequestContext) -> Page:
     """List stock by warehouse and SKU, with keyset pagination."""
-    sku, warehouse = context.query_param("sku"), context.query_param("warehouse")
-    last = context.query_param("after_warehouse"), context.query_param("after")
-    after = (last[0], parse_id(last[1], "sku")) if last[0] and last[1] else None
-    rows = context.services.runtime.queries.stock.levels(
-        sku=parse_id(sku, "sku") if sku else None, warehouse=warehouse, after=after, limit=PAGE_SIZE
-    )
-    params = {name: value for name, value in (("sku", sku), ("warehouse", warehouse)) if value}
+    queries = context.services.runtime.queries
+    filters = {name: value for name in ("name", "sku", "warehouse") if (value := context.query_param(name))}
+    cursor = {name: value for name in ("after_warehouse", "after") if (value := context.query_param(name))}
+    after = None
+    if "after_warehouse" in cursor and "after" in cursor:
+        after = cursor["after_warehouse"], parse_id(cursor["after"], "sku")
+    sku = parse_id(filters["sku"], "sku") if "sku" in filters else None
+    skus = skus_by_name(context)
+    rows = queries.stock.levels(sku=sku, skus=skus, warehouse=filters.get("warehouse"), after=after, limit=PAGE_SIZE)
     next_page = None
     if len(rows) == PAGE_SIZE:
-        next_page = {**params, "after_warehouse": rows[-1].warehouse, "after": rows[-1].sku}
-    data = {"rows": rows, "sku": sku, "warehouse": warehouse, "next_page": next_page}
-    return Page("stock.html", {**data, "can_transfer": len(configured_warehouses(context)) > 1})
+        next_page = filters | {"after_warehouse": rows[-1].warehouse, "after": rows[-1].sku}
+    data = {"filters": filters, "this_page": filters | cursor, "next_page": next_page}
+    can_transfer = len(configured_warehouses(context)) > 1
+    return Page("stock.html", {**data, **named_rows(context, rows, skus), "can_transfer": can_transfer})
+
+
+def skus_by_name(context: RequestContext) -> list[str] | None:
+    """Return the encoded SKUs that match the `name` filter, or None without that filter."""
+    text = context.query_param("name")
+    if text is None:
+        return None
+    if len(text) > MAX_SEARCH_LENGTH or not text.isprintable():
+        return []
+    return [encode_id(sku) for sku in context.services.runtime.queries.products.search(text, MAX_NAME_MATCHES)]
+
+
+def named_rows(
+    context: RequestContext, rows: Sequence[StockRow | DeliveryRow], matches: list[str] | None
+) -> dict[str, object]:
+    """Return a list's rows with their products' names, and whether the name filter may have more `matches`."""
+    names = context.services.runtime.queries.products.names(row.sku for row in rows)
+    return {"rows": rows, "names": names, "has_more_matches": len(matches or ()) == MAX_NAME_MATCHES}
 
 
 def change_form(name: str, context: RequestContext) -> Page:
@@ -45,6 +72,8 @@ def change_form(name: str, context: RequestContext) -> Page:
         "warehouses": list(dict.fromkeys(filter(None, [*configured, linked]))),
         "destinations": configured,
         "zone": context.services.runtime.settings.zone,
+        "limit": stock_lines.LIMIT,
+        "max_bytes": stock_lines.MAX_BYTES,
     }
     return Page(f"forms/{name}.html", data)
 
@@ -52,8 +81,14 @@ def change_form(name: str, context: RequestContext) -> Page:
 def receive(context: RequestContext) -> ViewResult:
     """Add delivered units to stock, once per delivery ID and part ID."""
     form = context.request.form
-    delivery, part = form.get("delivery", "").strip(), form.get("part", "").strip()
-    command = ReceiveStock(*stock_item(context), delivery=delivery, part=part)
+    delivery = form.get("delivery", "").strip()
+    part = form.get("part", "").strip()
+    create = partial(ReceiveStock, delivery=delivery, part=part)
+    if stock_lines.has_lines(context):
+        subject = f"Delivery {delivery}, part {part}" if part else f"Delivery {delivery}"
+        action = f"Add {{units}} at {_lines_warehouse(context)}"
+        return stock_lines.StockLines(context, create, subject, action).confirm("Stock received.")
+    command = create(*stock_item(context))
     repeat = CommandRefused(
         "these units were already received under this delivery ID; if more have arrived, enter a new part ID",
         field="part",
@@ -76,10 +111,16 @@ def adjust(context: RequestContext) -> ViewResult:
 
 def count(context: RequestContext) -> ViewResult:
     """Set the stock on hand to a counted quantity."""
-    form, at = context.request.form, _count_time(context)
+    form = context.request.form
+    at = _count_time(context)
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
-    command = CountStock(*stock_item(context, minimum=0), at=at, packed_included=included, confirm="confirm" in form)
+    create = partial(CountStock, at=at, packed_included=included, confirm="confirm" in form)
     time = formatting.time(context.services.runtime.settings.zone, at)
+    if stock_lines.has_lines(context):
+        action = f"Record a count of {{units}} at {_lines_warehouse(context)}"
+        lines = stock_lines.StockLines(context, create, f"Counted on {time}", action, is_count=True)
+        return lines.confirm("Stock counted.")
+    command = create(*stock_item(context, minimum=0))
     return confirm_command(
         context,
         command,
@@ -119,6 +160,14 @@ def stock_warning(context: RequestContext, command: StockCommand) -> str:
     is_known = levels and levels[0].known  # a backorder alone also creates a row
     text = f"On hand now: {levels[0].on_hand}." if is_known else f"{sku} is new at {warehouse}: check its spelling."
     return text + _warehouse_warning(context, command)
+
+
+def _lines_warehouse(context: RequestContext) -> str:
+    """Return the form's warehouse. As in the CLI's counts, many lines need one that can ship them."""
+    warehouse = context.request.form.get("warehouse", "")
+    if warehouse not in configured_warehouses(context):
+        raise CommandRefused("select a warehouse that ships orders", field="warehouse")
+    return warehouse
 
 
 def _warehouse_warning(context: RequestContext, command: StockCommand) -> str:

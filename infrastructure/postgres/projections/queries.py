@@ -104,6 +104,7 @@ class ReadModelQueries:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         after: tuple[str, str] | None = None,
         limit: int = 1000,
@@ -112,6 +113,7 @@ class ReadModelQueries:
         after_warehouse, after_sku = after or (None, None)
         arguments = {
             "sku": sku,
+            "skus": skus,
             "warehouse": warehouse,
             "after_warehouse": after_warehouse,
             "after_sku": after_sku,
@@ -123,6 +125,7 @@ class ReadModelQueries:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         delivery: str | None = None,
         after: tuple[str, str, str] | None = None,
@@ -130,7 +133,7 @@ class ReadModelQueries:
     ) -> list[query_interface.DeliveryRow]:
         """Return incoming deliveries. `after` is the last (warehouse, SKU, delivery) of the previous page."""
         cursor = dict(zip(("after_warehouse", "after_sku", "after_delivery"), after or ("", "", ""), strict=True))
-        arguments = {"sku": sku, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
+        arguments = {"sku": sku, "skus": skus, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
         with self._connection() as connection:  # not prepared, because the filters determine the best index
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [query_interface.DeliveryRow(*row) for row in rows]

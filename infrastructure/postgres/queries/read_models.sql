@@ -65,6 +65,7 @@ CROSS JOIN LATERAL (
     SELECT sum(outstanding)::bigint AS incoming, sum(outstanding) FILTER (WHERE origin <> '')::bigint AS in_transit
     FROM stock_deliveries_v1 WHERE warehouse = l.warehouse AND sku = l.sku) AS d
 WHERE (%(sku)s::text IS NULL OR l.sku = %(sku)s) AND (%(warehouse)s::text IS NULL OR l.warehouse = %(warehouse)s)
+  AND (%(skus)s::text[] IS NULL OR l.sku IN (SELECT unnest(%(skus)s::text[])))
   AND (%(after_warehouse)s::text IS NULL OR (l.warehouse, l.sku) > (%(after_warehouse)s, %(after_sku)s))
 ORDER BY l.warehouse, l.sku
 LIMIT %(limit)s
@@ -73,6 +74,7 @@ LIMIT %(limit)s
 SELECT d.warehouse, d.sku, d.delivery, d.quantity, d.outstanding, d.expected_on, d.origin, d.announced_at
 FROM stock_deliveries_v1 d
 WHERE (%(sku)s::text IS NULL OR d.sku = %(sku)s) AND (%(warehouse)s::text IS NULL OR d.warehouse = %(warehouse)s)
+  AND (%(skus)s::text[] IS NULL OR d.sku IN (SELECT unnest(%(skus)s::text[])))
   AND (%(delivery)s::text IS NULL OR d.delivery = %(delivery)s)
   AND (d.warehouse, d.sku, d.delivery) > (%(after_warehouse)s, %(after_sku)s, %(after_delivery)s)
 ORDER BY d.warehouse, d.sku, d.delivery

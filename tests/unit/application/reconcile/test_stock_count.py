@@ -59,7 +59,7 @@ def test_totals_row_is_skipped_with_a_warning(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("row", "reason"),
     [
-        (["NORD", "TENT", "1,204", ""], "line 4: on_hand must be a whole number"),
+        (["NORD", "TENT", "1,204", ""], "line 4: quantity must be a whole number"),
         (["NORD", "TENT", "-1", ""], "line 4: on_hand"),
         (["NORD", "TENT", "", ""], "line 4: on_hand"),
         (["NORD", "5.48793E+12", "1", ""], "line 4: the sku was shortened"),

@@ -1,0 +1,254 @@
+"""Receive, count or transfer many SKUs from pasted or uploaded lines, after one preview.
+
+The preview's form holds the lines and a hash of their changes, so the server stores nothing between the requests. A
+delivery or transfer is one transaction. A count can take several, so an interrupted one lists what was recorded.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+from functools import partial
+from hashlib import sha256
+from typing import cast
+
+from werkzeug.datastructures import ImmutableMultiDict
+
+from orderwright.application.commands.result import EffectChanged
+from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
+from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
+from orderwright.application.stock.count_batches import CountedSku, CountRun
+from orderwright.application.stock.count_file import CountFile
+from orderwright.application.stock.count_stock import CountStock
+from orderwright.application.stock_and_cancellation_csv import StockTable, merge_rows, pasted_table
+from orderwright.domain.errors import CommandRefused, Transient
+from orderwright.domain.event_summary_formatting import format_count
+from orderwright.domain.id_encoding import decode_id
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+
+MAX_LINES = BATCH_SIZE
+MAX_BYTES = 200_000  # the preview's form must fit into a request even if every byte is percent-encoded
+LIMIT = f"{MAX_LINES:,} lines and {MAX_BYTES // 1000} kB"
+_STATUS = {"changed": 409, "interrupted": 503}
+_FORM_FIELDS = {"warehouse", "destination", "delivery", "part", "date", "confirm", "packed_included"}
+
+
+class State(StrEnum):
+    """What became of a line. Pages list the lines in this order."""
+
+    SKIPPED = "skipped"
+    PENDING = "pending"
+    BOOKED = "booked"
+    REPEAT = "already booked"
+
+
+@dataclass(slots=True)
+class Line:
+    """All rows of one SKU. `change` is what they add to the stock on hand."""
+
+    sku: str
+    units: int
+    state: State = State.PENDING
+    on_hand: int = 0
+    change: int = 0
+    unknown: str = ""
+    note: str = ""
+    losing_orders: Sequence[str] = ()
+
+
+def has_lines(context: RequestContext) -> bool:
+    """Return whether the form has lines or a file instead of one SKU. Refuse a form that has both."""
+    request = context.request
+    is_filled = bool(request.files.get("file") or request.form.get("lines", "").strip())
+    if is_filled and request.form.get("quantity", "").strip():
+        raise CommandRefused("enter either one SKU or many lines; clear this field or the lines", field="quantity")
+    return is_filled
+
+
+@dataclass(slots=True)
+class StockLines:
+    """The lines of one request. `create` makes a command from a warehouse, a SKU and a quantity."""
+
+    context: RequestContext
+    create: Callable[[str, str, int], StockQuantityCommand]
+    subject: str
+    action: str
+    """The preview's heading, with `{units}` in place of the total."""
+    is_count: bool = False
+    lines: list[Line] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+    def confirm(self, success: str) -> ViewResult:
+        """Book the lines if their changes are the confirmed ones. Otherwise show the preview."""
+        try:
+            self._read(self._text())
+            book = self._review()
+        except UnreadableTextError as error:
+            raise CommandRefused(str(error), field="lines") from None
+        except CommandRefused as error:
+            if error.field in _FORM_FIELDS:
+                raise
+            names_no_line = error.field in {"quantity", MemoryFile.NAME}
+            raise CommandRefused(error.reason if names_no_line else str(error), field="lines") from None
+        confirmed = self.context.request.form.get("confirmed")
+        pending = self._in(State.PENDING)
+        digest = self._digest(pending)
+        if confirmed and self._in(State.REPEAT) and not pending:
+            return self._redirect("These lines were already booked, and were not booked again.")
+        if not pending or confirmed not in {None, digest}:
+            return self._page("changed" if confirmed else "preview")
+        try:
+            book()
+        except EffectChanged:
+            return self._page("changed")
+        except Transient:
+            return self._page("interrupted")
+        if self._digest(pending) != digest:  # another change came between two transactions of a count
+            return self._page("different")
+        return self._redirect(f"{success} Effect: {self._summary(pending)}.")
+
+    def _text(self) -> str:
+        """Return the file or else the pasted lines. Put them into the form, which the next page submits again."""
+        request = self.context.request
+        text = request.form.get("lines", "").replace("\r\n", "\n").rstrip("\n") + "\n"
+        if upload := request.files.get("file"):
+            if text.strip():
+                self.warnings.append("the file replaces the pasted lines")
+            file = TextLines(MemoryFile(upload.read()))
+            text = "\n".join(file)
+            text += "" if file.ends_mid_line else "\n"  # the reader warns of a file that may be cut off
+            self.warnings += file.notices
+        if len(text.encode()) > MAX_BYTES or text.strip().count("\n") > MAX_LINES:
+            raise CommandRefused(f"the limit is {LIMIT}; split the lines and submit each part")
+        request.form = ImmutableMultiDict({**request.form.to_dict(), "lines": text})
+        return text
+
+    def _read(self, text: str) -> None:
+        """Make one line per SKU, and skip those that cannot be booked. As in the CLI, a negative row skips its SKU."""
+        form = self.context.request.form
+        warehouse = form.get("warehouse", "")
+        table: CountFile | StockTable = StockTable(pasted_table(text), "quantity", warehouse=warehouse)
+        if self.is_count:
+            table = CountFile(path=table.path, warehouse=warehouse)
+        rows = list(table)
+        merged = merge_rows(rows)
+        if not rows:
+            raise CommandRefused("no line has a SKU and a quantity")
+        self.warnings += table.warnings
+        if len(merged) < len(rows):
+            self.warnings.append("the quantities of lines with the same SKU were added up")
+        negative = {row.sku for row in rows if row.units < 0}
+        unknown = self.context.services.runtime.queries.products.unknown([decode_id(row.sku) for row in merged])
+        for row in merged:
+            line = Line(decode_id(row.sku), row.units, unknown=unknown.get(decode_id(row.sku), ""))
+            if row.sku in negative:
+                line.note = "a quantity is negative"
+            elif not row.units and not self.is_count:
+                line.note = "the quantity is 0"
+            if line.note or (line.unknown and "new_skus" not in form):
+                line.state = State.SKIPPED
+            self.lines.append(line)
+
+    def _review(self) -> Callable[[], object]:
+        """Find each line's change with a dry run. Return the function that books these changes."""
+        lines = self._in(State.PENDING)
+        commands = [self.create(self.context.request.form["warehouse"], line.sku, line.units) for line in lines]
+        if not commands:
+            return lambda: None
+        handler = self.context.services.handler
+        actor = self.context.user.actor
+        key = idempotency_key(self.context.request)
+        _, stock = handler.stock_handler(actor=actor, key=key, dry_run=True).context(commands)
+        for line, command in zip(lines, commands, strict=True):
+            line.on_hand = stock.stock[command.stream()].on_hand
+        if self.is_count:
+            return self._review_counts(CountRun(handler, actor, key), cast("list[CountStock]", commands), lines)
+        execute = partial(handler.execute, StockBatch(commands), actor=actor, key=key)
+        effect = execute(dry_run=True).effect
+        changes = {change.sku: change.quantity for change in effect.stock}
+        new = [command for command in commands if command.sku in changes]
+        plans = type(commands[0]).plan(new, stock) if new else ()
+        notes = {command.sku: plan.notice for command, plan in zip(new, plans, strict=True)}
+        for line in lines:
+            line.change = changes.get(line.sku, 0)
+            line.note = notes.get(line.sku, "")
+            line.state = State.PENDING if line.change else State.REPEAT
+        if len(new) < len(commands):
+            self.warnings.append("a SKU is booked once per ID, so further units need a new ID")
+        return partial(execute, expect=effect)
+
+    def _review_counts(self, run: CountRun, counts: list[CountStock], lines: list[Line]) -> Callable[[], None]:
+        form = self.context.request.form
+
+        def record(*, dry_run: bool) -> None:
+            try:
+                run.record(lambda *_: None, dry_run=dry_run)
+            finally:
+                for line, sku in zip(lines, run.skus, strict=True):
+                    _update(line, sku)
+
+        run.review(counts, lambda *_: None)
+        if not form.get("at", "").strip():
+            run.skip_recent_repeats()
+        if any(sku.is_repeat for sku in run.skus):
+            self.warnings.append("if you have counted the booked SKUs again, enter the time of the new count")
+        for sku in run.skus:
+            if sku.refusal and sku.refusal.field == "packed_included":
+                raise sku.refusal
+        if run.doubt() and "confirm" not in form:
+            raise CommandRefused(f"{run.doubt()}; check them, then confirm them", field="confirm")
+        record(dry_run=True)
+        return partial(record, dry_run=False)
+
+    def _in(self, state: State) -> list[Line]:
+        return [line for line in self.lines if line.state is state]
+
+    def _summary(self, lines: Sequence[Line]) -> str:
+        units = format_count(sum(line.units for line in lines), "unit")
+        return self.action.replace("{units}", f"{units} of {format_count(len(lines), 'SKU')}")
+
+    def _digest(self, lines: Sequence[Line]) -> str:
+        """Leave out the stock on hand, so that a parcel that ships during the review does not require another one."""
+        changes = [
+            (line.sku, line.units, line.change, line.losing_orders) for line in lines if line.state is not State.SKIPPED
+        ]
+        return sha256(ascii((self.subject, self.action, changes)).encode()).hexdigest()
+
+    def _redirect(self, message: str) -> Redirect:
+        skipped = len(self._in(State.SKIPPED))
+        if skipped:
+            message += f" Skipped: {format_count(skipped, 'SKU')}."
+        return Redirect(message, "stock", {"warehouse": self.context.request.form["warehouse"]}, bool(skipped))
+
+    def _page(self, outcome: str) -> Page:
+        pending = self._in(State.PENDING)
+        skus = [line.sku for line in self.lines]
+        is_interrupted = outcome == "interrupted"  # the database may still be unavailable
+        data = {
+            "outcome": outcome,
+            "subject": self.subject,
+            "summary": self._summary(pending) if pending else "",
+            "is_count": self.is_count,
+            "lines": [line for state in State for line in self._in(state)],
+            "totals": {state.value: len(self._in(state)) for state in State},
+            "names": {} if is_interrupted else self.context.services.runtime.queries.products.names(skus),
+            "warnings": self.warnings,
+            "fields": {**self.context.request.form.to_dict(), "confirmed": self._digest(pending)},
+        }
+        return Page("stock_lines.html", data, _STATUS.get(outcome, 200))
+
+
+def _update(line: Line, count: CountedSku) -> None:
+    """Copy the outcome of a count. Its notice is shown only if it says more than the old and the new stock."""
+    is_plain = line.on_hand + count.difference == line.units and not count.has_warning
+    if not count.is_repeat:
+        line.change = count.difference
+        line.losing_orders = count.losing_orders
+        line.note = "" if is_plain else count.notice
+    if count.refusal:
+        line.state = State.SKIPPED
+        line.note = count.refusal.reason
+    elif count.is_recorded:
+        line.state = State.BOOKED
+    elif count.is_repeat:
+        line.state = State.REPEAT

@@ -1,0 +1,204 @@
+"""Receive, count and transfer many lines in the dashboard, pasted or uploaded."""
+
+import io
+from datetime import UTC, datetime
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.shipping.packing import PackParcel
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.process import Policy
+from orderwright.entrypoints.web.dashboard.roles import Role
+from tests.kit import stock_exports
+from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.pipeline import drive
+from tests.kit.web.browser import Browser, ParsedPage
+from tests.kit.web.users import PASSWORD, add_users
+
+NAME = '<i>"Tasse"</i> & 茶碗'
+SETTINGS = {"warehouses": [{"id": "north"}, {"id": "south"}], "products": {"cup": {"name": NAME}}}
+
+
+@pytest.fixture
+def staff(shop, database, make_dashboard):
+    """A user with the warehouse role, whose warehouse `north` has 50 cups and 10 pots."""
+    shop.receive("cup", 50)
+    shop.receive("pot", 10)
+    catch_up(database)
+    add_users(database, Role.WAREHOUSE)
+    browser = Browser(make_dashboard(**SETTINGS))
+    browser.sign_in(Role.WAREHOUSE, PASSWORD)
+    return browser
+
+
+def text(response):
+    return " ".join(ParsedPage(response.text).text.split())
+
+
+def review(staff, action, lines="", **fields):
+    if isinstance(lines, bytes):
+        fields["file"] = (io.BytesIO(lines), "lines.csv")
+    else:
+        fields["lines"] = lines
+    return staff.review(f"/stock/{action}", f"/stock/{action}", **fields)
+
+
+def on_hand(shop):
+    return shop.stock("cup").on_hand, shop.stock("pot").on_hand
+
+
+def place_order(shop):
+    """Put a parcel with 3 cups and 1 pot on the pick list."""
+    shop.policy = Policy(sender="person")
+    shop.place("o1")
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), shop.worker(), wake_ready_jobs=True)
+
+
+def ship_order(shop):
+    shop.handler.execute(c.ShipParcel("o1", tracking="T"), actor="test")
+    drive(shop, lambda: not shop.stock().allocated, shop.worker(), wake_ready_jobs=True)
+
+
+def test_a_pasted_delivery_shows_names_changes_and_skipped_lines_and_is_booked_once(shop, staff):
+    lines = "cup\t4\r\nPOT\t2\r\ncup\t1\r\npot\t0\r\nTotal\t7"
+    preview = review(staff, "receive", lines, delivery="D1")
+    for expected in (
+        "Add 5 units of 1 SKU at north",
+        "2 of 3 SKUs will be skipped",
+        f"{NAME} cup 5 50 → 55",
+        "Did you mean pot? 2 skipped",
+        "pot The quantity is 0. 0 skipped",
+        "Line 5 has no sku and was skipped",
+    ):
+        assert expected in text(preview)
+    assert on_hand(shop) == (50, 10)
+    assert "Skipped: 2 SKUs" in staff.follow(staff.confirm(preview))
+    assert "were not booked again" in staff.follow(staff.confirm(preview))
+    assert (*on_hand(shop), shop.stock("POT").on_hand) == (55, 10, 0)
+
+    edited = staff.confirm(preview, edit="1")
+    assert "POT\t2\n" in edited.text
+    corrected = staff.confirm(edited, lines="cup 5\npot 2")
+    assert "cup 5 already booked" in text(corrected)
+    staff.follow(staff.confirm(corrected))
+    assert on_hand(shop) == (55, 12)
+    assert "was booked with 5 units before" in text(review(staff, "receive", "cup 6", delivery="D1"))
+    staff.follow(staff.confirm(review(staff, "receive", "cup 6", delivery="D1", part="2")))
+    assert on_hand(shop) == (61, 12)
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
+def test_an_uploaded_file_adds_new_products_on_request_and_cannot_be_booked_twice(shop, staff, encoding):
+    file = "Delivery note\r\nName;Item no;Qty\r\nCup;cup;4\r\nNew;crème;2\r\n".encode(encoding)
+    staff.follow(staff.confirm(review(staff, "receive", file, delivery="D1", new_skus="on")))
+    again = review(staff, "receive", file, delivery="D1", new_skus="on")
+    assert "Nothing to book" in text(again)
+    assert "<button>Confirm" not in again.text
+    assert (shop.stock().on_hand, shop.stock("cr%C3%A8me").on_hand) == (54, 2)
+
+
+def test_changes_that_differ_from_the_preview_need_another_confirmation(shop, staff):
+    preview = review(staff, "receive", "cup 4\npot 2", delivery="D1")
+    assert staff.confirm(preview, lines="cup 40\npot 2").status_code == 409
+    shop.handler.execute(c.ReceiveStock("north", "pot", 2, delivery="D1"), actor="test")
+    changed = staff.confirm(preview)
+    assert (changed.status_code, on_hand(shop)) == (409, (50, 12))
+    staff.follow(staff.confirm(changed))
+    assert on_hand(shop) == (54, 12)
+
+
+def test_a_transfer_moves_all_its_lines_or_none(shop, staff):
+    transfer = {"delivery": "T1", "destination": "south"}
+    assert "Lines: pot at north" in text(review(staff, "transfer", "cup 5\npot 11", **transfer))
+    preview = review(staff, "transfer", "cup 5\npot 1", **transfer)
+    assert "Transfer 6 units of 2 SKUs from north to south" in text(preview)
+    staff.follow(staff.confirm(preview))
+    assert "Nothing to book" in text(review(staff, "transfer", "cup 5\npot 1", **transfer))
+    assert on_hand(shop) == (45, 9)
+    arrival = review(staff, "receive", "cup 6\npot 1", warehouse="south", delivery="T1")
+    assert "arrived beyond the expected units" in text(arrival)
+
+
+def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploaded_again(shop, staff):
+    place_order(shop)
+    file = b"sku,counted\ncup,48\npot,11\n"
+    preview = review(staff, "count", file, packed_included="yes")
+    assert "cup 48 50 → 48" in text(preview)
+    ship_order(shop)
+    assert "Stock counted" in staff.follow(staff.confirm(preview))
+    assert "were not booked again" in staff.follow(staff.confirm(preview))
+    again = text(review(staff, "count", file, packed_included="yes"))
+    assert "Nothing to book" in again
+    assert "enter the time of the new count" in again
+    assert on_hand(shop) == (45, 10)
+
+    now = datetime.now(UTC).isoformat()
+    staff.follow(staff.confirm(review(staff, "count", file, packed_included="yes", at=now)))
+    assert on_hand(shop) == (48, 11)
+
+
+def test_a_count_asks_about_packed_parcels_and_large_losses_and_names_the_orders_that_lose_units(shop, staff):
+    place_order(shop)
+    shop.handler.execute(PackParcel("o1", lines={1: 3, 2: 1}), actor="test")
+    assert "say whether the count includes them" in text(review(staff, "count", "cup 0\npot 9"))
+    assert "write off 51 of the 60 recorded units" in text(
+        review(staff, "count", "cup 0\npot 9", packed_included="yes")
+    )
+    large = text(review(staff, "count", "cup 5000\npot -1", packed_included="yes"))
+    assert all(reason in large for reason in ("Nothing to book", "unusually large", "is negative"))
+    preview = review(staff, "count", "cup 0\npot 9", packed_included="yes", confirm="on")
+    assert "These orders lose units: o1" in text(preview)
+    staff.follow(staff.confirm(preview))
+    assert on_hand(shop) == (0, 9)
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_an_interrupted_count_lists_what_was_booked_and_can_be_completed(shop, staff, monkeypatch, is_stored):
+    place_order(shop)
+    preview = review(staff, "count", "cup 51\npot 0", packed_included="yes")
+    execute = CommandHandler.execute
+
+    def fail_on_pots(handler, command, **options):
+        if isinstance(command, c.CountStock) and not options["dry_run"]:
+            if is_stored:
+                execute(handler, command, **options)
+            raise StoreUnavailable("no reply")
+        return execute(handler, command, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(CommandHandler, "execute", fail_on_pots)
+        interrupted = staff.confirm(preview)
+    assert interrupted.status_code == 503
+    assert "10 → 0 not confirmed cup 51 50 → 51 booked" in text(interrupted)
+    staff.follow(staff.confirm(interrupted))
+    assert on_hand(shop) == (51, 0)
+
+
+def test_lines_that_cannot_be_read_are_refused_with_the_reason(shop, staff):
+    for lines, reason in (
+        ("cup 1\n" * 1002, "the limit is 1,000 lines and 200 kB"),
+        (b"x" * 200_001, "the limit is 1,000 lines and 200 kB"),
+        (b"PK\x03\x04", "save it as text"),
+        (b"", "no line has a SKU and a quantity"),
+        ("cup 1\npot two", "line 2: quantity must be a whole number"),
+        ("warehouse,sku,qty\nsouth,cup,1", "this row is for warehouse south, not north"),
+        ("SKU,In stock?,Stock\ncup,1,4", "omits the units of open orders"),
+        (stock_exports.ODOO, "keep only the rows of one"),
+    ):
+        refused = review(staff, "count", lines)
+        assert (refused.status_code, reason in text(refused)) == (409, True), text(refused)
+    assert "either one SKU or many lines" in text(review(staff, "count", "cup 1", sku="pot", quantity="1"))
+    assert on_hand(shop) == (50, 10)
+
+
+def test_the_stock_pages_show_names_and_find_products_by_name(shop, database, staff):
+    for sku in ("cup", "pot"):
+        shop.handler.execute(c.ExpectStock("north", sku, 1, delivery="PO", date=datetime.now(UTC).date()), actor="test")
+    catch_up(database)
+    for path in ("/stock", "/stock/incoming"):
+        assert "pot" in staff.page(path).text
+        found = staff.page(f"{path}?name=tasse").text
+        assert (NAME in found, "pot" in found) == (True, False)
+        assert "No matching" in staff.page(f"{path}?name=kettle").text
