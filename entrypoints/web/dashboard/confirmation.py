@@ -1,4 +1,4 @@
-"""Preview an irreversible dashboard action, and apply the action after the operator confirms the preview.
+"""Preview a dashboard action, and apply the action after the operator confirms the preview.
 
 The browser submits the form twice, and the server stores nothing in between:
 
@@ -8,21 +8,28 @@ The browser submits the form twice, and the server stores nothing in between:
 For backward compatibility, the server applies the action immediately if the form has no `confirmed` field.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
+from typing import Any
 
-from orderwright.application.commands.command import Command
+from msgspec import structs
+
+from orderwright.application.commands.command import Command, OrderCommand
 from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status, StockChange
+from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Units
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id
+from orderwright.entrypoints.web.dashboard.formatting import verbatim
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 TIMES = "\N{MULTIPLICATION SIGN}"
-MAX_INLINE_LINES = 3
+_GOODS = ("units", "stock", "incoming", "added", "out_of_stock")
+"""The fields of an effect whose items have a SKU."""
 _NOT_APPLIED = {
     Status.TOO_LATE: "Too late: all units have already shipped.",
     Status.NO_CHANGE: "There was nothing to do.",
@@ -39,7 +46,9 @@ class Preview:
     details: Sequence[str] = ()
     sections: Sequence[tuple[str, str]] = ()
     """Pairs of a title and its text."""
-    warning: str = "This cannot be undone."
+    warning: str = ""
+    is_final: bool = False
+    """True if no other action can reverse this one."""
 
     @property
     def digest(self) -> str:
@@ -71,13 +80,15 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
     warning: str = "",
     details: Sequence[str] = (),
     explain: Callable[[Effect], Iterable[tuple[str, str]]] | None = None,
-    is_final: bool = True,
+    is_final: bool = False,
+    names: Mapping[str, str] | None = None,
     repeat: CommandRefused | None = None,
 ) -> ViewResult:
     """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`.
 
-    `explain` returns the preview's `sections`. `repeat` is raised if a new form repeats a command that has its own
-    idempotency key, such as a delivery ID.
+    `explain` returns the preview's `sections`. `is_final` marks an action that cannot be undone even if it moves no
+    money. `names` are the product names that the operator entered. `repeat` is raised if a new form repeats a command
+    that has its own idempotency key, such as a delivery ID.
     """
     if "confirmed" not in context.request.form:
         return run_command(context, command, success, action)
@@ -88,15 +99,16 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
         if repeat and result.status is Status.DUPLICATE and not context.request.form["confirmed"]:
             raise repeat
         if not result.applied:
-            return _report(context, result, success, action)
-        effect, has_many_lines = result.effect, len(result.effect.units) > MAX_INLINE_LINES
+            return _report(context, command, result, success, action)
+        named = _with_names(context, command, result.effect, names)
         return Preview(
-            summary=describe(effect, action),
-            effect=effect,
-            details=[*(_unit_texts(effect.units) if has_many_lines and not explain else ()), *details],
-            sections=list(explain(effect)) if explain else (),
-            warning=f"{warning}{_notice(result)}{' This cannot be undone.' if is_final else ''}".strip(),
-            apply=lambda: run_command(context, command, success, action, effect),
+            summary=describe(named, action),
+            effect=result.effect,
+            details=[*_details(named), *details],
+            sections=list(explain(named)) if explain else (),
+            warning=f"{warning}{_notice(result)}".strip(),
+            is_final=is_final or _is_irreversible(result.effect),
+            apply=lambda: run_command(context, command, success, action, result.effect),
         )
 
     return confirm(context, subject, dry_run)
@@ -108,24 +120,59 @@ def run_command(
     """Run a command once per form, and add its effect to the success message."""
     key = idempotency_key(context.request)
     result = context.services.handler.execute(command, actor=context.user.actor, key=key, expect=expect)
-    return _report(context, result, success, action)
+    return _report(context, command, result, success, action)
 
 
 def describe(effect: Effect, action: str) -> str:
-    """Describe an effect in one sentence, such as "Refund EUR 20.00"."""
+    """Describe an effect in one sentence, such as "Refund EUR 20.00". `_details` has the lines that do not fit."""
     if effect.total:
         return f"Edit the order, for a new total of {format_money(effect.total)}"
-    units = ", ".join(_unit_texts(effect.units))
-    if len(effect.units) > MAX_INLINE_LINES:
-        units = f"{sum(item.quantity for item in effect.units)} units in {len(effect.units)} lines"
+    units = ", ".join(unit_texts(effect.units))
+    if len(effect.units) > 1:
+        units = f"{sum(item.quantity for item in effect.units)} units"
+    effect = replace(effect, units=(), other_orders=(), stock=() if effect.units else effect.stock)
     if delivery := _describe_delivery(effect):
         effect = replace(effect, stock=(), incoming=())
-    consequences = ", ".join(filter(None, (delivery, format(replace(effect, units=()), TIMES))))
+    consequences = ", ".join(filter(None, (delivery, format(effect, TIMES))))
     if action:
         text = " and ".join(filter(None, (action.replace("{units}", units), consequences)))
     else:
         text = " for ".join(filter(None, (consequences, units)))
     return text[:1].upper() + text[1:]
+
+
+def _details(effect: Effect) -> list[str]:
+    lines = unit_texts(effect.units) if len(effect.units) > 1 and not effect.total else []  # an edit has sections
+    if effect.units:
+        lines += [f"Stock: {change:{TIMES}}." for change in effect.stock]
+    if effect.other_orders:
+        lines.append(f"This changes the stock that is reserved for {counted(len(effect.other_orders), 'order')}.")
+    return lines
+
+
+def _is_irreversible(effect: Effect) -> bool:
+    """Return whether money moves or is written off, free goods are sent, or orders lose their stock."""
+    takes_stock = effect.other_orders and any(change.quantity < 0 for change in effect.stock)
+    return any((effect.refunded, effect.released, effect.captured, effect.settled, effect.replacement_id, takes_stock))
+
+
+def _with_names(
+    context: RequestContext, command: Command, effect: Effect, entered: Mapping[str, str] | None = None
+) -> Effect:
+    """Return a copy for display, with `Name (SKU)` for each SKU. An order's own names come before the latest ones."""
+    skus = {item.sku for field in _GOODS for item in getattr(effect, field)}
+    names = context.services.runtime.queries.products.names(skus)
+    if skus and isinstance(command, OrderCommand):
+        lines = context.services.handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number()
+        names |= {decode_id(line.sku): line.name for line in lines.values() if line.name}
+    names |= entered or {}
+
+    def named(item: Any) -> Any:  # noqa: ANN401 - both structs and dataclasses
+        copy = structs.replace if isinstance(item, Units) else replace
+        return copy(item, sku=verbatim(f"{names[item.sku]} ({item.sku})")) if item.sku in names else item
+
+    goods: dict[str, Any] = {field: tuple(map(named, getattr(effect, field))) for field in _GOODS}
+    return replace(effect, **goods)
 
 
 def _describe_delivery(effect: Effect) -> str:
@@ -148,7 +195,7 @@ def _describe_delivery(effect: Effect) -> str:
             return f"{effect.stock[-1]:{TIMES}} instead of receiving the units at {incoming.warehouse}"
 
 
-def _unit_texts(units: Sequence[Units]) -> list[str]:
+def unit_texts(units: Sequence[Units]) -> list[str]:
     return [f"{item.quantity} {TIMES} {item.sku}" for item in units]
 
 
@@ -156,7 +203,9 @@ def _notice(result: CommandResult) -> str:
     return f" {result.notice[:1].upper()}{result.notice[1:]}." if result.notice else ""
 
 
-def _report(context: RequestContext, result: CommandResult, success: Redirect, action: str) -> Redirect:
+def _report(
+    context: RequestContext, command: Command, result: CommandResult, success: Redirect, action: str
+) -> Redirect:
     if result.refusal:
         raise CommandRefused(f"Too late: {result.refusal.reason}")
     notice = _notice(result)
@@ -164,7 +213,8 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
         return replace(success, message=f"Nothing changed.{notice}", is_warning=True)
     if result.status in _NOT_APPLIED:
         return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
-    message, summary = success.message, describe(result.effect, action)
+    message = success.message
+    summary = describe(_with_names(context, command, result.effect), action)
     if result.status is Status.DUPLICATE:  # after a double click, the browser shows only this second response
         message = "This form was already submitted and was not applied again."
         summary = context.request.form.get("summary", "")
@@ -173,5 +223,5 @@ def _report(context: RequestContext, result: CommandResult, success: Redirect, a
     if result.effect.unbilled:
         message += " The needs-attention list shows what you can do about the unpaid goods."
     if result.awaited:
-        message += " The cancellation completes when the pending external calls finish."
+        message += " The cancellation completes once the carrier, warehouse or payment provider has answered."
     return replace(success, message=message + notice, is_warning=not result.applied and not summary)

@@ -113,7 +113,7 @@ def _confirm(context: RequestContext, command: OrderCommand, success: str, actio
     done = Redirect(success, "order", {"order_id": command.order_id})
     if origin := context.request.form.get("list"):
         done = Redirect(success, "steps", {} if origin == ALL_STEPS else {"step": origin})
-    return confirm_command(context, command, done, subject=f"Order {command.order_id}", action=action)
+    return confirm_command(context, command, done, subject=f"Order {command.order_id}", action=action, is_final=True)
 
 
 ROUTES = (

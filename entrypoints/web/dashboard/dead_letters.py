@@ -150,7 +150,7 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
             if happened
             else "The worker may send the request again."
         )
-        return Preview(summary=summary, effect=effect, apply=apply, warning=f"{warning} This cannot be undone.")
+        return Preview(summary=summary, effect=effect, apply=apply, warning=warning, is_final=True)
 
     return confirm(context, f"Dead letter {dead_letter_id}", dry_run)
 

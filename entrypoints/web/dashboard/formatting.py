@@ -16,7 +16,7 @@ _CODE_BEFORE_DIGIT = re.compile(r"(?:(?<=[A-Z])|(?<=[a-z]\.))(?=[0-9])")  # as i
 _MACHINE_FORMATS = re.compile(
     r"(?<![\w-])(?P<currency>[A-Z]{3}) (?P<whole>-?[0-9]{1,18})(?:\.(?P<fraction>[0-9]+))?(?![.,-]?\w)"
     r"|\b(?P<time>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}(?::[0-9]{2})?) UTC\b"
-    r"|(?<=\bon )(?P<day>[0-9]{4}-[0-9]{2}-[0-9]{2})(?![.:/-]?\w)"
+    r"|\bon (?P<day>[0-9]{4}-[0-9]{2}-[0-9]{2})(?![.:/-]?\w)"
 )
 
 
@@ -48,12 +48,17 @@ def readable(zone: tzinfo, sentence: str) -> str:
     return _MACHINE_FORMATS.sub(lambda match: _reformat(zone, match), sentence)
 
 
+def verbatim(text: str) -> str:
+    """Protect a user's text inside a sentence from `readable`, with spaces that look the same."""
+    return _MACHINE_FORMATS.sub(lambda match: match[0].replace(" ", "\N{NO-BREAK SPACE}"), text)
+
+
 def _reformat(zone: tzinfo, match: re.Match[str]) -> str:
     with suppress(ValueError):  # not a day of the calendar
         if match["time"]:
             return time(zone, datetime.fromisoformat(match["time"]).replace(tzinfo=UTC))
         if match["day"]:
-            return day(date.fromisoformat(match["day"]))
+            return f"on {day(date.fromisoformat(match['day']))}"
     fraction = match["fraction"] or ""
     if EXPONENTS.get(match["currency"]) == len(fraction):
         return money(int(match["whole"] + fraction), match["currency"])

@@ -1,7 +1,9 @@
 """The dashboard form that swaps, adds and removes goods of an order, and the text of its preview."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from functools import partial
+from itertools import chain
 
 from werkzeug import Request
 
@@ -10,13 +12,13 @@ from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.submission.schema import MAX_QUANTITY, MAX_WEIGHT
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.edits.rules import revision
-from orderwright.domain.values import Money, Units, by_line
-from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command
+from orderwright.domain.values import by_line
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command, unit_texts
 from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import form_lines
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.route_types import action_routes
@@ -63,10 +65,10 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         note=note(request),
     )
     done = Redirect("Edit requested.", "order", {"order_id": order_id})
+    names = {line.sku: line.name for line in chain(command.swap, command.add) if line.name}
+    explain = partial(_explain, command)
     try:
-        return confirm_command(
-            context, command, done, subject=f"Order {order_id}", explain=lambda effect: _explain(command, effect)
-        )
+        return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain, names=names)
     except OrderChanged as error:
         view = handler.load_order(parse_id(order_id)).view
         is_busy = view.order.editing or view.order.cancelling
@@ -123,16 +125,23 @@ def _units(request: Request, name: str) -> int:
 
 
 def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
+    """State only what the edit changes."""
     assert effect.total is not None  # noqa: S101 - every edit has one
-    if effect.units:
-        yield "Removed", _listed(effect.units)
+    for text in unit_texts(effect.units):
+        yield "Remove", text
     for line in effect.added:
-        price = format_money(Money(amount=line.amount, currency=effect.total.currency))
-        yield f"New line {line.number}", f"{line.quantity} {TIMES} {line.sku} for {price}, after tax and discounts"
-    yield "Money", " ".join(_money(command, effect)) or "The order's payment covers the new total."
-    yield "Stock", " ".join(_stock(effect))
-    yield "Parcels", " ".join(_parcels(effect))
-    yield "Email", "The customer gets an email." if command.notify else "The customer gets no email."
+        yield "Add", f"{line.quantity} {TIMES} {line.sku} for {money(line.amount, effect.total.currency)}"
+    for text in unit_texts(effect.out_of_stock):
+        yield "Out of stock", text
+    for text in _money(command, effect):
+        yield "Payment", text
+    keeps_goods = sorted((u.sku, u.quantity) for u in effect.units) == sorted((u.sku, u.quantity) for u in effect.added)
+    for number in effect.changed_parcels:
+        yield f"Parcel {number}", "Its contents change, so do not use a label that you printed for it."
+    if effect.added and not effect.changed_parcels and not keeps_goods:
+        yield "Parcel", "The new units join a waiting parcel where they can, which then gets a new label."
+    if command.notify:
+        yield "Email", "The customer gets an email."
 
 
 def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
@@ -144,30 +153,7 @@ def _money(command: EditOrder, effect: Effect) -> Iterator[str]:
         (effect.owed, "is owed to the customer, and you must pay it back yourself"),
     ):
         if amount:
-            yield f"{format_money(amount)} {text}."
-
-
-def _stock(effect: Effect) -> Iterator[str]:
-    if effect.units:
-        yield "Any stock that is allocated to the removed units is released, unless the order still needs it."
-    if effect.out_of_stock:
-        yield f"Out of stock: {_listed(effect.out_of_stock)}. The order's shipping policy applies."
-    elif effect.added:
-        yield "The new units are in stock."
-
-
-def _parcels(effect: Effect) -> Iterator[str]:
-    for number in effect.changed_parcels:
-        yield f"The contents of parcel {number} change, so do not use a label that you printed for it."
-    keeps_goods = sorted((u.sku, u.quantity) for u in effect.units) == sorted((u.sku, u.quantity) for u in effect.added)
-    if effect.added and not keeps_goods:
-        yield "The new units join a waiting parcel where they can, which then gets a new label."
-    elif not effect.changed_parcels:
-        yield "The contents of the parcels stay the same."
-
-
-def _listed(units: Sequence[Units]) -> str:
-    return ", ".join(f"{item.quantity} {TIMES} {item.sku}" for item in units)
+            yield f"{money(amount.amount, amount.currency)} {text}."
 
 
 ROUTES = action_routes("/edit/<key:order_id>", "edit_order", edit, form)

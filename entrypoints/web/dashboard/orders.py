@@ -15,7 +15,7 @@ from typing import Any
 import orjson
 from werkzeug import Request
 
-from orderwright.application.amounts import parse_decimal_or_minor_units, parse_major_units
+from orderwright.application.amounts import parse_decimal_or_minor_units
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.orders.add_comment import AddComment
@@ -51,6 +51,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     choice,
     lines,
     note,
+    parse_amount,
     parse_id,
     whole_number,
 )
@@ -350,7 +351,7 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
         )
     reason = choice(context.request, "reason", CancelReason)
     command = CancelOrder(order_id, lines=selected or None, reason=reason, note=note(context.request))
-    return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}")
+    return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}", is_final=True)
 
 
 def refund(context: RequestContext, order_id: str) -> ViewResult:
@@ -410,7 +411,7 @@ def parse_address(request: Request) -> Address:
     return parse_ship_to(orjson.dumps(fields))
 
 
-def confirm_on_order(
+def confirm_on_order(  # noqa: PLR0913 - one argument per part of the review page
     context: RequestContext,
     command: OrderCommand,
     success: str,
@@ -418,11 +419,13 @@ def confirm_on_order(
     *,
     warning: str = "",
     details: Sequence[str] = (),
+    is_final: bool = False,
 ) -> ViewResult:
     """Run a command after confirmation, then return to its order."""
     done = Redirect(success, "order", {"order_id": command.order_id})
+    subject = f"Order {command.order_id}"
     return confirm_command(
-        context, command, done, subject=f"Order {command.order_id}", action=action, warning=warning, details=details
+        context, command, done, subject=subject, action=action, warning=warning, details=details, is_final=is_final
     )
 
 
@@ -434,7 +437,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
     if not (major or legacy):
         return None
     currency = context.services.handler.currency(parse_id(order_id))
-    return parse_major_units(major, currency) if major else parse_decimal_or_minor_units(legacy, currency)
+    return parse_amount(major, currency, "amount") if major else parse_decimal_or_minor_units(legacy, currency)
 
 
 def _submit(context: RequestContext, command: OrderCommand, success: str) -> Redirect:

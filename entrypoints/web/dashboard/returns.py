@@ -7,12 +7,11 @@ from typing import Any
 
 from werkzeug import Request, Response
 
-from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.validation import one_of
-from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.returns import commands, lost_and_damaged_parcels
 from orderwright.application.returns.settlement import SettlingCommand
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
@@ -22,8 +21,10 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     lines,
     note,
     page_position,
+    parse_amount,
     parse_id,
 )
+from orderwright.entrypoints.web.dashboard.formatting import money, verbatim
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -47,9 +48,9 @@ def index(context: RequestContext) -> Page:
     page = list(queries.returns.recent(status, limit=PAGE_SIZE, before=page_position(context.request)))
     data = {
         "status": status,
-        "statuses": ReturnStatus,
         "entries": [entry for _, entry in page],
         "names": context.customer_names(entry.order_id for _, entry in page),
+        "products": queries.products.names(line.sku for _, entry in page for line in entry.lines[:3]),
         "before": page[-1][0] if len(page) == PAGE_SIZE else None,
         "behind_s": queries.pipeline.behind_s(),
     }
@@ -214,7 +215,7 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     currency = context.services.handler.currency(parse_id(order_id))
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
-        "fee": parse_major_units(form.get("fee", "0"), currency, field="fee", allow_zero=True),
+        "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
         "shipping": "shipping" in form,
         "skus": {int(line[1]): sku for name, sku in form.items() if (line := _SKU.fullmatch(name))},
         "address": parse_address(request) if form.keys() & ADDRESS else None,
@@ -226,20 +227,24 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
 
 def _confirm(context: RequestContext, command: SettlingCommand, success: str, receipt: str = "") -> ViewResult:
     action = ", ".join(filter(None, (receipt, _SETTLEMENTS[command.resolution] if command.resolution else "")))
-    return confirm_on_order(context, command, success, action, details=list(_details(context, command)))
+    details = list(_details(context, command))
+    return confirm_on_order(context, command, success, action, details=details, is_final=bool(command.resolution))
 
 
 def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:
     """Describe the terms that the command's effect does not show."""
     if command.fee:
         currency = context.services.handler.currency(parse_id(command.order_id))
-        yield f"A fee of {format_money(command.fee, currency)} is withheld."
+        yield f"A fee of {money(command.fee, currency)} is withheld."
     if command.shipping:
         yield "The refund includes shipping."
     if command.earlier_refunds:
         yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
-    for line, sku in (command.skus or {}).items():
-        yield f"Line {line} is exchanged for {sku}."
+    for number, sku in (command.skus or {}).items():
+        line = context.services.handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
+        if line:  # the command refuses any other number
+            name = context.services.runtime.queries.products.names([sku]).get(sku)
+            yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
         yield f"The replacement ships to {address}."

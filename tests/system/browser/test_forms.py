@@ -158,7 +158,7 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.wait_for_text("SHIRT-M")
     open_form(user, "SIZE", "Edit items")
     user.fill("SHIRT-L" + Keys.ENTER, "Swap for SKU")
-    user.wait_for_text(f"1 {TIMES} SHIRT-L for €25.00", "are in stock", "contents of parcel 1 change")
+    user.wait_for_text(f"1 {TIMES} SHIRT-L for €25.00", "Its contents change")
     assert shop.valid_labels("SIZE") == [old_label]
     user.confirm("Edit the order, for a new total of €25.00")
 

@@ -50,7 +50,7 @@ def test_forms_offer_single_components_only_where_they_are_allowed(shop, staff):
     assert "of 6 cup" in form(staff, "/warehouse", "/short/")
 
     review = staff.review("/warehouse", "/shipped/", **{"line-1": "2"})
-    assert "2 x set" in text(review)
+    assert "2 x Tea set (set)" in text(review)
     staff.follow(staff.confirm(review))
     assert by_line(shop.view("o1").fulfillments[1].units) == {2: 2, 3: 4}
     assert "of 2 set Tea set of 2 pot Teapot (single part of set)" in form(staff, "/order/o1", "/create-return/")

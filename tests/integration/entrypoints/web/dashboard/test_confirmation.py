@@ -6,6 +6,9 @@ import pytest
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.payments.commands import RefundOrder
+from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES
+from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 
@@ -19,6 +22,33 @@ def refunds(shop):
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     return lambda: [refund.amount() for refund in shop.view("o1").payment.refunds.values()]
+
+
+def test_reviews_name_the_products_and_warn_only_of_what_cannot_be_undone(shop, admin, database):
+    name = 'Чашка <b>"EUR 5.00"</b>'
+    shop.receive("cup")
+    shop.receive("pot")
+    cups = OrderLine(number=1, sku="cup", quantity=2, amount=200_000, name=name)
+    shop.place_lines("o1", cups, OrderLine(number=2, sku="pot", quantity=1, amount=3000))
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    catch_up(database)
+
+    def review(path, **fields):
+        return " ".join(ParsedPage(admin.review(path, path, **fields).text).text.split())
+
+    cup = f"1 {TIMES} {name} (cup)"
+    refund = review("/refund/o1", **{"line-1": "1"})
+    assert f"Refund €1,000.00 for {cup} Reason" in refund
+    assert "This cannot be undone." in refund
+    new_return = review("/create-return/o1", **{"line-1": "1", "line-2": "1"})
+    assert f"Create a return for 2 units {cup}1 {TIMES} pot" in new_return
+    adjustment = review("/stock/adjust", sku="cup", direction="add", quantity="1", note="found")
+    assert f"Add {cup} at MAIN" in adjustment
+    assert "undone" not in new_return + adjustment
+    admin.submit("/order/o1", "/create-return/", **{"line-1": "1"})
+    catch_up(database)
+    assert f"Return 1 Awaiting goods 1 {TIMES} {name} cup" in " ".join(admin.page("/returns").text.split())
 
 
 def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):

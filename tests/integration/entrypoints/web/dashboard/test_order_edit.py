@@ -40,7 +40,12 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
         preview = admin.review("/order/1", "/edit/", **fields)
         assert shop.view("1").order.edits == ()
         done, again = admin.confirm(preview), admin.confirm(preview)
-    for text in ("new total of €48.65", "€3.66 is charged", f"Out of stock: 1 {TIMES} vase", "parcel 1 change"):
+    for text in (
+        "new total of €48.65",
+        "€3.66 is charged",
+        f"Out of stock1 {TIMES} vase",
+        "Parcel 1Its contents change",
+    ):
         assert text in ParsedPage(preview.text).text
     pending = admin.follow(again)
     assert ("already submitted" in pending, "€3.66 pending" in pending, "Edit items" in pending) == (

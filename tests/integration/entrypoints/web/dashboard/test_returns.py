@@ -35,26 +35,29 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     fields = {"damaged-1": "1", "resolution": "refund"}
     assert "Fee: enter the amount in EUR" in text(admin.review("/returns", "/receive-return/", fee="1,000", **fields))
     review = admin.review("/returns?status=approved", "/receive-return/", fee="2.50", **fields)
-    assert "Receive 2 units (1 written off), settle 2 x cup and refund €17.50, add 1 x cup" in text(review)
+    assert "Receive 2 units (1 written off), settle 2 x cup and refund €17.50\n" in text(review)
+    assert "Stock: add 1 x cup at MAIN.A fee of €2.50 is withheld." in text(review)
     assert not shop.view("o1").payment.refunds
     assert "Refund of €17.50, after a fee of €2.50" in admin.follow(admin.confirm(review))
     assert "already submitted" in admin.follow(admin.confirm(review))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
     assert "cup  2 returned" in admin.page("/order/o1").text.replace("\n", " ")
-    assert "No approved returns" in admin.page("/returns?status=approved").text
+    assert "No returns with this status" in admin.page("/returns?status=approved").text
 
 
 def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop, admin, database):
     for _ in range(3):
         shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop")
     catch_up(database)
-    admin.follow(admin.submit("/attention", "/approve-return/1/"))
-    admin.follow(admin.submit("/attention", "/reject-return/2/"))
-    admin.follow(admin.submit("/order/o1", "/cancel-return/3/"))
+    form = admin.get("/approve-return/1/o1")
+    assert "Return 1 is approved." in admin.follow(admin.confirm(form))  # the form is the only confirmation
+    assert "already submitted" in admin.follow(admin.confirm(form))
+    admin.follow(admin.review("/attention", "/reject-return/2/"))
+    admin.follow(admin.review("/order/o1", "/cancel-return/3/"))
     admin.follow(admin.submit("/order/o1", "/receive-return/1/"))
     catch_up(database)
     review = admin.review("/attention", "/settle-return/1/", resolution="replace", **{"sku-1": "pot"})
-    assert "Line 1 is exchanged for pot" in text(review)
+    assert "cup is exchanged for pot" in text(review)
     admin.follow(admin.confirm(review))
     assert [item.status for item in shop.view("o1").returns.by_number.values()] == ["settled", "rejected", "cancelled"]
     assert shop.view("o1-R1").order.placed.lines[0].sku == "pot"
