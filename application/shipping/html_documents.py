@@ -8,11 +8,16 @@ from collections.abc import Sequence
 from hashlib import sha256
 from typing import NamedTuple
 
+import structlog
 import zxingcpp
 
+from orderwright.application.customer_page.branding import read_logo, shop_name
 from orderwright.application.files.html_templates import html_environment
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.pick_list import PickListEntry
+from orderwright.domain.errors import Misconfigured
 
+log = structlog.get_logger()
 HTML = "text/html"
 
 _SCRIPT = 'const button = document.querySelector("button"); button.hidden = false; button.onclick = () => print();'
@@ -30,8 +35,16 @@ class Slip(NamedTuple):
     warning: str
 
 
-def render_slips(slips: Sequence[Slip]) -> bytes:
-    return _TEMPLATES.get_template("packing_slips.html").render(slips=slips).encode()
+def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:
+    """Embed the shop's logo once for all slips. A missing logo file must not stop the warehouse."""
+    logo = ""
+    if settings.customer_logo:
+        try:
+            logo = _data_url(*read_logo(settings.customer_logo))
+        except Misconfigured as error:
+            log.warning("packing slips have no logo", reason=str(error))
+    template = _TEMPLATES.get_template("packing_slips.html")
+    return template.render(slips=slips, shop=shop_name(settings), logo=logo).encode()
 
 
 def render_svg_labels(labels: Sequence[bytes]) -> bytes:
@@ -39,8 +52,8 @@ def render_svg_labels(labels: Sequence[bytes]) -> bytes:
     return _TEMPLATES.get_template("svg_labels.html").render(labels=labels).encode()
 
 
-def _svg_url(svg: bytes) -> str:
-    return f"data:image/svg+xml;base64,{b64encode(svg).decode()}"
+def _data_url(content: bytes, media_type: str = "image/svg+xml") -> str:
+    return f"data:{media_type};base64,{b64encode(content).decode()}"
 
 
 def _code128(text: str) -> bytes:
@@ -48,5 +61,5 @@ def _code128(text: str) -> bytes:
 
 
 _TEMPLATES = html_environment(__package__)
-_TEMPLATES.filters |= {"svg_url": _svg_url, "code128": _code128}
+_TEMPLATES.filters |= {"svg_url": _data_url, "code128": _code128}
 _TEMPLATES.globals |= {"script": _SCRIPT, "policy": CONTENT_SECURITY_POLICY}

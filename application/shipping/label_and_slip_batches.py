@@ -12,6 +12,7 @@ from orderwright.application.commands.stock_command import check_warehouse
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.batch_types import (
     PrintBatch,
     Selection,
@@ -48,6 +49,7 @@ class PrintBatchBuilder:
     pick_list: PickListQuery
     documents: LabelDocuments
     log_data_access: Callable[[str, Sequence[str]], None]
+    settings: Settings
 
     def labels(self, selection: Selection, *, actor: str, all_or_nothing: bool = False) -> PrintBatch:
         """Return the current labels of the selected parcels, each followed by its paper customs forms if possible."""
@@ -112,7 +114,9 @@ class PrintBatchBuilder:
         content = b""
         if selected and not (skipped and all_or_nothing):
             self.log_data_access(actor, [f"slip of order {parcel.order_id}" for parcel in selected])
-            content = render_slips([self._slip(parcel) for parcel in selected])
+            views = self.pick_list.products.named([parcel.view for parcel in selected])
+            slips = [self._slip(parcel._replace(view=view)) for parcel, view in zip(selected, views, strict=True)]
+            content = render_slips(slips, self.settings)
         return PrintBatch(
             content=content, media_type=HTML, parcels=_names(selected), skipped=tuple(skipped), has_more=has_more
         )

@@ -13,6 +13,7 @@ from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping.parcel_barcodes import find_parcel
+from orderwright.application.stock.products import ProductQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
@@ -57,6 +58,7 @@ class PickListQuery:
     store: EventReader
     models: ReadModels
     keys: Callable[[], KeyStore]
+    products: ProductQuery
 
     def waiting(
         self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False, ready: bool = False
@@ -83,8 +85,9 @@ class PickListQuery:
         return find_parcel(self.store, barcode)
 
     def order(self, order_id: str) -> OrderView:
-        """Return the current state of an order and its parcels."""
-        return view_of(order_id, order_events(self.store, order_id))
+        """Return the current state of an order and its parcels, with product names for the lines that have none."""
+        [view] = self.products.named([view_of(order_id, order_events(self.store, order_id))])
+        return view
 
     def parcel(self, order_id: str, number: int) -> PickListEntry:
         """Return one parcel in any state, without personal data. Raises `CommandRefused` if it does not exist."""

@@ -119,6 +119,7 @@ class PickListPages:
                 if not (unread := list({keys.order_id for keys in shown} - views.keys())):
                     break
                 views |= {view.order_id: view for view in self._load(unread)}
+        views = {view.order_id: view for view in self._query.products.named(list(views.values()))}
         parcels = [self._parcel(views[keys.order_id], keys.number, reveal=reveal) for keys in shown]
         return PickListPage(parcels, len(matches), current, pages)
 

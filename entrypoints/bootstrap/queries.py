@@ -140,6 +140,7 @@ class Queries:
             store=self._storage.store(),
             models=self._storage.read_models().on_primary(),
             keys=self._storage.display_key_store,
+            products=self.products,
         )
 
     @property
@@ -255,7 +256,7 @@ class Queries:
         """Return the builder of label and packing slip files, which reports each access to `log_data_access`."""
         from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
-        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access)
+        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access, self._settings)
 
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]

@@ -1,7 +1,7 @@
 """The dashboard's WSGI application: authentication, authorization, dispatch and security headers."""
 
 from collections.abc import Iterable, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
@@ -12,7 +12,7 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
-from orderwright.entrypoints.web.dashboard import rendering
+from orderwright.entrypoints.web.dashboard import products, rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
@@ -124,7 +124,8 @@ class Dashboard:
         context = RequestContext(request=builder.request, user=builder.user, services=self._services)
         result = _call_view(route, context, values)
         if isinstance(result, Page):
-            return builder.page(result)
+            data = {**result.data, "unknown_sku": partial(products.unknown_sku, context)}
+            return builder.page(Page(result.template, data, result.status))
         return builder.redirect(result) if isinstance(result, Redirect) else result
 
 
@@ -135,6 +136,7 @@ def _call_view(route: Route, context: RequestContext, values: Mapping[str, objec
     errors: dict[str, str] = {}
     if "edit" not in context.request.form:
         try:
+            products.require_known_skus(context)
             return route.view(context, **values)
         except CommandRefused as error:
             errors = field_errors(error)

@@ -27,16 +27,18 @@ def index(context: RequestContext) -> Page:
     runtime, params = context.services.runtime, list_parameters(context)
     page = requested_page(context, reveal=shows_texts(context))
     log_texts(context, (parcel.entry for parcel in page.parcels))
-    totals = Counter[tuple[str, str, str]]()
+    totals = Counter[tuple[str, str]]()
     for entry, _, _ in page.parcels:
-        for _, sku, name, quantity in entry.goods:
-            totals[entry.warehouse, sku, name] += quantity
-    ready = runtime.queries.pick_list.waiting(warehouse=params.get("warehouse"), limit=MAX_READY, ready=True)
+        for _, sku, _, quantity in entry.goods:
+            totals[entry.warehouse, sku] += quantity
+    ready = list(runtime.queries.pick_list.waiting(warehouse=params.get("warehouse"), limit=MAX_READY, ready=True))
+    skus = {sku for _, sku in totals} | {item[1] for entry in ready for item in entry.goods}
     data = {
         "page": page,
         "parcels": [{**parcel_row(parcel.entry), "packing": parcel.packing} for parcel in page.parcels],
         "ready": [parcel_row(entry) for entry in ready],
         "totals": sorted(totals.items()),
+        "names": runtime.queries.products.names(skus),
         "params": params,
         "filters": {name: value for name, value in params.items() if name not in {"sort", "page"}},
         "choices": _CHOICES,

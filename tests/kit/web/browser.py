@@ -24,7 +24,10 @@ class ParsedPage(HTMLParser):
             self.forms.append((attributes, {}))
         name = attributes.get("name")
         is_unchecked = attributes.get("type") in {"radio", "checkbox"} and "checked" not in attributes
-        if tag == "input" and name and not is_unchecked:
+        is_fallback = attributes.get("type") == "hidden" and (name or "").startswith("accepted:")
+        if is_fallback:  # the server reads the first value, which is that of a checked box before it
+            self.forms[-1][1].setdefault(name or "", "")
+        elif tag == "input" and name and not is_unchecked:
             self.forms[-1][1][name] = attributes.get("value") or ""
         if tag == "select":
             self._select = name or ""

@@ -1,8 +1,9 @@
-// Optional dashboard enhancements: local time tooltips, form shortcuts, auto-refresh and bulk operation progress.
+// Optional dashboard enhancements: local time tooltips, form shortcuts, SKU suggestions, auto-refresh and bulk operation progress.
 "use strict";
 
 const REFRESH_INTERVAL_MS = 5000;
 const BATCH_INTERVAL_MS = 1000; // gives the operator time to read the progress and press Stop
+const SUGGEST_DELAY_MS = 120;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const parseHtml = async (response) => new DOMParser().parseFromString(await response.text(), "text/html");
@@ -79,6 +80,59 @@ function trackSelection(all) {
   window.addEventListener("pageshow", update); // the Back button restores the checkboxes
 }
 
+// Suggest products under a SKU field. Only a click, or Enter on a highlighted product, replaces what the user typed.
+function suggestProducts(input, index) {
+  const list = Object.assign(document.createElement("ul"), { id: `products-${index}`, className: "suggestions", role: "listbox", ariaLabel: "Products", hidden: true });
+  let request;
+  const highlighted = () => list.querySelector("[aria-selected=true]");
+  const show = (options) => {
+    list.replaceChildren(...options);
+    list.hidden = options.length === 0;
+    input.ariaExpanded = String(!list.hidden);
+    input.removeAttribute("aria-activedescendant");
+  };
+  const close = () => { request?.abort(); show([]); };
+  const choose = (option) => { input.value = option.dataset.sku; close(); };
+  const toOption = ({ sku, name, available }, number) => {
+    const option = Object.assign(document.createElement("li"), { id: `${list.id}-${number}`, role: "option" });
+    const part = (tag, textContent) => Object.assign(document.createElement(tag), { textContent });
+    option.dataset.sku = sku;
+    option.append(part("b", sku), part("span", available === null ? "No stock record" : `${available.toLocaleString("en")} available`), part("small", name));
+    option.addEventListener("click", () => choose(option));
+    return option;
+  };
+  input.role = "combobox";
+  input.ariaAutoComplete = "list";
+  input.setAttribute("aria-controls", list.id);
+  input.closest("label").after(list);
+  close();
+  list.addEventListener("mousedown", (event) => event.preventDefault()); // keeps the focus in the field
+  input.addEventListener("blur", close);
+  input.addEventListener("input", async () => {
+    request?.abort();
+    request = new AbortController();
+    const { signal } = request;
+    highlighted()?.removeAttribute("aria-selected");
+    await sleep(SUGGEST_DELAY_MS);
+    try {
+      const response = await fetch(`${input.dataset.suggest}?${new URLSearchParams({ text: input.value })}`, { signal });
+      show((await response.json()).map(toOption));
+    } catch { if (!signal.aborted) show([]); }
+  });
+  input.addEventListener("keydown", (event) => {
+    const current = highlighted();
+    if (event.key === "Escape") close();
+    if (event.key === "Enter" && current) { event.preventDefault(); choose(current); }
+    if (list.hidden || !["ArrowDown", "ArrowUp"].includes(event.key)) return;
+    event.preventDefault();
+    const next = event.key === "ArrowDown" ? current?.nextSibling ?? list.firstChild : current?.previousSibling ?? list.lastChild;
+    current?.removeAttribute("aria-selected");
+    next.ariaSelected = "true";
+    next.scrollIntoView({ block: "nearest" });
+    input.setAttribute("aria-activedescendant", next.id);
+  });
+}
+
 document.addEventListener("input", ({ target }) => {
   const radio = target.closest(".option")?.querySelector("[type=radio]");
   if (radio && (target.type === "checkbox" ? target.checked : target.value)) radio.checked = true;
@@ -119,5 +173,6 @@ for (const type of ["click", "focusin", "keydown"]) {
 addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const all of document.querySelectorAll("[data-select-all]")) trackSelection(all);
+document.querySelectorAll("[data-suggest]").forEach(suggestProducts);
 for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
 for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);

@@ -43,7 +43,7 @@ def count(staff, **fields):
     return staff.review("/stock/count", "/stock/count", **CUPS, **fields)
 
 
-def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff):
+def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff, database):
     assert "a number is required" in text(count(staff, quantity=" "))
     review = count(staff, quantity="47")
     assert "Record a count of 47 and write off 3 x cup at north The stock on hand changes from 50 to 47" in text(review)
@@ -55,6 +55,7 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff):
     hour_ago = f"{datetime.now(ZoneInfo(ZONE)) - timedelta(hours=1):%Y-%m-%dT%H:%M}"
     assert "a later count" in text(count(staff, quantity="47", at=hour_ago))
     shop.receive("pot", 5)
+    catch_up(database)
     staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago))
     assert shop.stock("pot").on_hand == 7
 

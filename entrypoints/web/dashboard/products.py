@@ -1,0 +1,45 @@
+"""The dashboard's SKU fields: suggestions while the user types, and the check for unknown SKUs."""
+
+import orjson
+from werkzeug import Response
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import validate_id
+from orderwright.entrypoints.web.dashboard.request_context import RequestContext
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.route_types import Route
+
+MAX_SUGGESTIONS = 10
+_ACCEPTED = "accepted:"
+
+
+def suggestions(context: RequestContext) -> Response:
+    """Return the products whose SKU or name matches the parameter `text`, as JSON."""
+    text = context.query_param("text")
+    products = context.services.runtime.queries.products.suggest(text, MAX_SUGGESTIONS) if text else []
+    return Response(orjson.dumps([product._asdict() for product in products]), mimetype="application/json")
+
+
+def require_known_skus(context: RequestContext) -> None:
+    """Refuse a form with an unknown SKU, unless the user has accepted exactly that spelling as a new one.
+
+    The macro `sku` pairs each field NAME with a field `accepted:NAME`. A program that omits it gets no check.
+    """
+    form = context.request.form
+    for key, accepted in form.items():
+        if key.startswith(_ACCEPTED):
+            sku = form.get(key.removeprefix(_ACCEPTED), "").strip()
+            if sku != accepted and unknown_sku(context, sku):
+                raise CommandRefused("correct the unknown SKU, or mark it as new")
+
+
+def unknown_sku(context: RequestContext, text: str) -> str:
+    """Return the message for an unknown SKU, or "". An empty or malformed field is left to the view."""
+    try:
+        sku = validate_id(text)
+    except CommandRefused:
+        return ""
+    return context.services.runtime.queries.products.unknown([sku]).get(sku, "")
+
+
+ROUTES = (Route("/products", "products", Role.LOOK, suggestions),)
