@@ -20,6 +20,7 @@ from tests.kit.checker.verdict import Verdict
 from tests.kit.deployment.deployment import NO_MANUAL_REVIEW, Deployment, DeploymentConfig
 from tests.kit.deployment.load import Order, Submission, make_orders
 from tests.kit.servers.postgres_pair import PrimaryAndReplica
+from tests.kit.waiting import await_that
 
 ORDERS = 40
 BEHAVIOR = {**NO_MANUAL_REVIEW, "reject_share": 0.0, "hard_decline_share": 0.0, "faults": {"drop_after": 0.03}}
@@ -42,7 +43,9 @@ def submit(shop: Deployment, orders: list[Order]) -> None:
 
 @contextmanager
 def open_pair_shop(directory: Path, pair: PrimaryAndReplica) -> Iterator[Deployment]:
-    plan = DeploymentConfig(dsn=pair.dsn, settings={"ORDERWRIGHT_LEASE_S": "3"}, behaviour=BEHAVIOR)
+    # No worker tracks a parcel that staff have reported, so it counts as delivered after a fixed time.
+    settings = {"ORDERWRIGHT_LEASE_S": "3", "ORDERWRIGHT_ASSUME_DELIVERED_AFTER_S": "1"}
+    plan = DeploymentConfig(dsn=pair.dsn, settings=settings, behaviour=BEHAVIOR)
     shop = Deployment(directory, pair.primary, Random(3), plan)
     try:
         shop.start()
@@ -77,6 +80,39 @@ def fail_over(shop: Deployment, pair: PrimaryAndReplica, orders: Sequence[Order]
     pair.promote()
 
 
+def resubmit(shop: Deployment, orders: list[Order]) -> set[str]:
+    """Resubmit lost orders, and report the shipments that their holds ask for. Return the reported orders.
+
+    The simulated operator would only release such an order, and cancel it after the third hold.
+    """
+    submit(shop, orders)
+    ids = {order["order_id"] for order in orders}
+    await_that(lambda: ids <= in_stage(shop, "held") | in_stage(shop, "closed"), within_s=SETTLE_S)
+    held = in_stage(shop, "held")
+    reported = {order_id: tracking for order_id, tracking in scanned(shop).items() if order_id in held}
+    for order_id, tracking in reported.items():
+        report_shipment(shop, order_id, tracking)
+    shop.run_until_idle(within_s=SETTLE_S)
+    return set(reported)
+
+
+def report_shipment(shop: Deployment, order_id: str, tracking: str) -> None:
+    """Follow the hold's advice: release the order, so that it plans its parcel, then report that parcel."""
+    assert shop.operator.run([["orders", "release", order_id]]) == [0]
+    await_that(lambda: f"parcels shipped {order_id}" in shop.command_line.read("attention", "list", "--json"))
+    assert shop.operator.run([["parcels", "shipped", order_id, "--tracking", tracking]]) == [0]
+
+
+def in_stage(shop: Deployment, stage: str) -> set[str]:
+    rows = shop.observer.query(f"SELECT order_id FROM order_summary_v1 WHERE stage = '{stage}'")
+    return {order_id for (order_id,) in rows or []}
+
+
+def scanned(shop: Deployment) -> dict[str, str]:
+    """Return the tracking numbers that the carrier has scanned, by order."""
+    return {row["key"].partition("+")[0]: row["tracking"] for row in shop.evidence().ledger_rows("scans")}
+
+
 def test_asynchronous_failover_reports_lost_orders_and_never_captures_twice(
     tmp_path: Path, pair: PrimaryAndReplica
 ) -> None:
@@ -92,8 +128,7 @@ def test_asynchronous_failover_reports_lost_orders_and_never_captures_twice(
         shop.run_until_idle(within_s=SETTLE_S)
         check_data_loss(shop, {order["order_id"] for order in lost})
 
-        submit(shop, lost)
-        shop.run_until_idle(within_s=SETTLE_S)
+        resubmit(shop, lost)
         _, verdict = shop.run_checker()
         assert verdict.valid, verdict.as_text()
         assert differences(shop) == [], "resubmitted orders must match their existing payments"
@@ -111,6 +146,27 @@ def check_data_loss(shop: Deployment, missing: set[str]) -> None:
         "all other orders must match the gateway's ledger"
     )
     assert set(captures(evidence).values()) == {1}, "each key must be captured once despite retries"
+
+
+def test_a_lost_order_that_shipped_before_its_capture_is_held_until_staff_report_it(
+    tmp_path: Path, pair: PrimaryAndReplica
+) -> None:
+    order = next(order for order in plain_orders("LOST") if len(order["lines"]) == 2)
+    with open_pair_shop(tmp_path, pair) as shop:
+        pair.await_replica()
+        pair.cut_replica()
+        shop.configure_simulator(faults_of={"capture": {"unavailable": 1}})
+        submit(shop, [order])
+        await_that(lambda: scanned(shop), within_s=SETTLE_S)
+        pair.kill_primary()
+        pair.promote()
+        await_that(lambda: shop.observer.query("SELECT FROM restores"), within_s=SETTLE_S)
+        shop.configure_simulator(faults_of={"capture": {}})
+
+        assert resubmit(shop, [order]) == {order["order_id"]}
+        evidence, verdict = shop.run_checker()
+        assert verdict.valid, verdict.as_text()
+        assert [len(evidence.ledger_rows(table)) for table in ("labels", "scans", "captures")] == [1, 1, 1]
 
 
 def test_synchronous_failover_loses_no_acknowledged_order(tmp_path: Path, pair: PrimaryAndReplica) -> None:
