@@ -60,8 +60,8 @@ def test_totals_row_is_skipped_with_a_warning(tmp_path: Path) -> None:
     ("row", "reason"),
     [
         (["NORD", "TENT", "1,204", ""], "line 4: quantity must be a whole number"),
-        (["NORD", "TENT", "-1", ""], "line 4: on_hand"),
-        (["NORD", "TENT", "", ""], "line 4: on_hand"),
+        (["NORD", "TENT", "-1", ""], "line 4: quantity"),
+        (["NORD", "TENT", "", ""], "line 4: quantity"),
         (["NORD", "5.48793E+12", "1", ""], "line 4: the sku was shortened"),
         (["NORD", "x" * 200_000, "1", ""], "a cell is too long"),
         (["NORD", "x" * 2_000_000, "1", ""], "line 4 does not end"),
