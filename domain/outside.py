@@ -15,6 +15,7 @@ from typing import Literal, Protocol
 from msgspec import Struct
 
 from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
@@ -431,6 +432,7 @@ class NotifyCustomer(Struct, frozen=True, kw_only=True):
     """Request to email the customer. `facts` holds the variables for `template`.
 
     A `return_label` email has a `label_key`. The worker then sets `label` to the file to attach, if one is stored.
+    `details` is for the built-in SMTP adapter, and may change between releases.
     """
 
     key: str
@@ -440,12 +442,17 @@ class NotifyCustomer(Struct, frozen=True, kw_only=True):
     facts: tuple[tuple[str, str], ...] = ()
     label_key: str = ""
     label: LabelDocument | None = None
+    details: EmailDetails = EmailDetails()
 
 
 class CustomerNotified(Struct, frozen=True, kw_only=True):
     """An email that was accepted for delivery."""
 
     message_id: str
+
+
+class ApprovalIncluded(CustomerNotified, frozen=True, kw_only=True):
+    """An accepted `return_label` email that also says that the return is approved."""
 
 
 class Refused(Struct, frozen=True, kw_only=True):
@@ -660,7 +667,7 @@ class Warehouse(Protocol):
 class Notifier(Protocol):
     """An email service. Delivery is at least once; the receiving system deduplicates by `key`."""
 
-    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
+    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused | Pending:
         """Send one email to the customer."""
 
 

@@ -5,28 +5,33 @@ that wait for anything but stock form one group, whether or not they are allocat
 """
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 
-from orderwright.domain.bundles import as_ordered, rest_of_bundles
+from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.prices import Totals, kept_units, priced_items, totals
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.returns import ReturnStatus
-from orderwright.domain.values import Money, by_line
+from orderwright.domain.values import Money, Units, by_line, subtract_units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Item:
-    """Units of one line. A complete bundle is one item. `expected_on` is when backordered units will be in stock."""
+    """Units of one line. A complete bundle is one item. `expected_on` is when backordered units will be in stock.
+
+    `price` is that of all the units, in minor units.
+    """
 
     line: int
     name: str
     quantity: int
     expected_on: date | None = None
+    price: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +61,7 @@ class OrderContent:
     """An order without personal data.
 
     `id` and `replacements` are the shop's order IDs. `not_before` is the release date of a preorder that waits for it.
+    Without `totals`, the page shows no prices. `return_days` is 0 if the order has no goods that could be returned.
     """
 
     id: str
@@ -70,21 +76,35 @@ class OrderContent:
     replacements: list[str]
     refunded: Money
     refund_pending: Money
+    totals: Totals | None = None
+    return_days: int = 0
+
+    def money(self, amount: int) -> Money:
+        return Money(amount=amount, currency=self.refunded.currency)
 
 
-def order_content(
+def order_content(  # noqa: PLR0913 - the facts that the events lack
     view: OrderView,
     *,
     now: datetime,
     refunded: int,
     expected_on: Mapping[int, date],
     tracking_url: Callable[[str, str], str],
+    is_gift: bool,
+    return_days: int,
 ) -> OrderContent:
-    """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number."""
+    """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number.
+
+    A gift has no prices, because its recipient may get the link. A free replacement and a cancelled order have none.
+    """
     order = view.order
     placed = view.placed
+    listed: list[Units] = []  # each group is priced after the earlier ones, so that the prices add up to the total
     visible = [p for _, p in sorted(view.fulfillments.items()) if p.units and _is_visible(p)]
-    parcels = [_parcel(view, parcel, tracking_url) for parcel in visible]
+    parcels = []
+    for parcel in visible:
+        parcels.append(_parcel(parcel, items(view, by_line(parcel.units), listed), tracking_url))
+        listed += parcel.units
     backordered = by_line(backorder.units for backorder in order.backorders)
     unshipped = Counter({line.number: line.quantity for line in placed.lines}) - by_line(order.cancelled)
     unshipped -= by_line(units for parcel in visible for units in parcel.units)
@@ -97,15 +117,19 @@ def order_content(
         s.amount.amount for refund in view.payment.refunds.values() for s in refund.shares.values() if s.is_owed()
     )
     owed += max(0, sum(refund.amount.amount for refund in process.outside_refunds) - outside)
+    kept = kept_units(placed, order.cancelled)
+    lines = placed.lines_by_number()
+    has_goods = any(not lines[units.line].digital for units in kept)
+    shows_prices = kept and not is_gift and not view.is_free_replacement()
     return OrderContent(
         id=decode_id(view.order_id),
         ordered_at=placed.ordered_at or placed.placed_at,
         status=_status(view, {parcel.status for parcel in parcels}, is_complete=not unshipped),
         parcels=parcels,
-        unshipped=items(view, unshipped - backordered),
+        unshipped=items(view, unshipped - backordered, listed),
         not_before=placed.not_before if placed.not_before and placed.not_before > now else None,
-        backordered=items(view, backordered, expected_on),
-        cancelled=items(view, by_line(order.cancelled) - by_line(order.edited_out)),
+        backordered=items(view, backordered, subtract_units(kept, units_of(view, backordered)), expected_on),
+        cancelled=items(view, by_line(order.cancelled) - by_line(order.edited_out), kept),
         returns=[
             CustomerReturn(
                 number=number,
@@ -120,21 +144,27 @@ def order_content(
         replacements=[decode_id(order_id) for order_id in view.returns.replacement_ids()],
         refunded=Money(amount=refunded + repaid, currency=currency),
         refund_pending=Money(amount=owed, currency=currency),
+        totals=totals(placed, order.cancelled) if shows_prices else None,
+        return_days=return_days if has_goods else 0,
     )
 
 
-def items(view: OrderView, quantities: Counter[int], expected_on: Mapping[int, date] | None = None) -> list[Item]:
-    """Return the units as the customer ordered them: with bundles instead of their components."""
-    placed = view.placed
-    lines = placed.lines_by_number()
+def items(
+    view: OrderView,
+    quantities: Counter[int],
+    after: Sequence[Units] = (),
+    expected_on: Mapping[int, date] | None = None,
+) -> list[Item]:
+    """Return the units with bundles instead of their components. For `after`, see `priced_items`."""
     return [
         Item(
-            line=units.line,
-            name=lines[units.line].name or decode_id(units.sku),
-            quantity=units.quantity,
-            expected_on=(expected_on or {}).get(units.line),
+            line=item.line,
+            name=item.name or item.sku,
+            quantity=item.quantity,
+            expected_on=(expected_on or {}).get(item.line),
+            price=item.price,
         )
-        for units in as_ordered(placed.bundles, units_of(view, +quantities))
+        for item in priced_items(view.placed, units_of(view, +quantities), after)
     ]
 
 
@@ -142,8 +172,8 @@ def _is_visible(parcel: Fulfillment) -> bool:
     return parcel.handed_over or (parcel.ready_for_pickup and not parcel.stood_down)
 
 
-def _parcel(view: OrderView, parcel: Fulfillment, tracking_url: Callable[[str, str], str]) -> Parcel:
-    contents, warehouse = items(view, by_line(parcel.units)), parcel.created.warehouse if parcel.created else ""
+def _parcel(parcel: Fulfillment, contents: list[Item], tracking_url: Callable[[str, str], str]) -> Parcel:
+    warehouse = parcel.created.warehouse if parcel.created else ""
     if not warehouse:
         return Parcel(status="digital", items=contents)
     if parcel.is_pickup():

@@ -21,6 +21,7 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.stock.products import ProductQuery
 from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -78,6 +79,7 @@ class CustomerOrders:
     handler: CommandHandler
     labels: LabelDocuments
     promises: PromiseQuery
+    products: ProductQuery
     attempts: Attempts
     tracking_url: Callable[[str, str], str]
 
@@ -90,6 +92,7 @@ class CustomerOrders:
         placed = view.order.placed
         if not (placed and self.links.is_for(token, order_id, placed.person.owner)):
             return None
+        [view] = self.products.named([view])
         person = keys.decrypt_person(placed.person) if keys.is_usable(placed.person.owner) else None
         order = OpenedOrder(view=view, events=events, person=person, now=self.handler.now()) if person else None
         return None if order is None or self._has_expired(order) else order
@@ -98,7 +101,13 @@ class CustomerOrders:
         view, refunded = order.view, fold_order(order.events).refunded
         [promise] = self.promises.of_orders([view])
         return order_content(
-            view, now=order.now, refunded=refunded, expected_on=promise.lines, tracking_url=self.tracking_url
+            view,
+            now=order.now,
+            refunded=refunded,
+            expected_on=promise.lines,
+            tracking_url=self.tracking_url,
+            is_gift=bool(order.person.gift_message),
+            return_days=self.handler.policy.return_window.days,
         )
 
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
@@ -121,10 +130,14 @@ class CustomerOrders:
         """Return until when all returnable units can be returned, or None before any of them is delivered."""
         return min(return_deadlines(order.view, self.handler.policy.return_window, order.now).values(), default=None)
 
+    def gets_label(self, order: OpenedOrder) -> bool:
+        """Return whether a return from this page gets a prepaid label once it is approved."""
+        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
+        return self.settings.customer_return_labels and has_carrier
+
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
         """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""
-        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
-        label = self.settings.customer_return_labels and has_carrier
+        label = self.gets_label(order)
         command = CreateReturn(decode_id(order.view.order_id), lines=lines, reason=reason, approve=False, label=label)
         # The command alone would also accept no lines, a part of a bundle, or goods that shipped by mistake.
         is_offered = bool(lines) and Counter(lines) <= Counter({i.line: i.quantity for i in self.returnable(order)})

@@ -327,10 +327,10 @@ class Settings(BaseModel):
         True,  # noqa: FBT003 - the default value
         description="buy a prepaid label when staff approve a return from the customer's page",
     )
-    customer_shop_name: str = Field("", description="name on the customer's page; defaults to the name in mail_from")
-    customer_logo: Path | None = Field(None, description="logo on the customer's page: a PNG, JPEG, WebP or SVG file")
+    customer_shop_name: str = Field("", description="shop name that customers see; defaults to the name in mail_from")
+    customer_logo: Path | None = Field(None, description="logo that customers see: a PNG, JPEG, WebP or SVG file")
     customer_color: Annotated[str, Field(pattern=r"^#[0-9a-fA-F]{6}$")] = Field(
-        "#1f4e79", description="accent color of the customer's page"
+        "#1f4e79", description="accent color of the customer's page and of emails"
     )
     customer_templates: Path | None = Field(None, description="directory of custom files for the customer's page")
     customer_rate_limit: int = Field(

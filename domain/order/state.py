@@ -43,6 +43,7 @@ class Edit(Struct, frozen=True, kw_only=True):
     refusal: events.EditRefused | None = None
     increase: int = 0
     applied_at: datetime | None = None
+    cancelled_after: tuple[Units, ...] = ()  # `Order.cancelled` once the edit was applied
 
 
 class Order(Struct, frozen=True, kw_only=True):
@@ -80,6 +81,7 @@ class Order(Struct, frozen=True, kw_only=True):
     cancel_reasons: tuple[events.CancelReason, ...] = ()
     cancelled: tuple[Units, ...] = ()
     cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)  # each partial one, by number
+    cancelled_after: tuple[tuple[Units, ...], ...] = ()  # the value of `cancelled` after each one
 
     # Edits
     original: events.OrderPlaced | None = None  # `placed` before the first edit
@@ -267,6 +269,7 @@ def _apply_cancellation(order: Order, event: events.LinesCancelled) -> Order:
         cancel_reasons=(*order.cancel_reasons, event.reason),
         cancelled=order.cancelled + event.units,
         cancelled_lines=partial_cancellations,
+        cancelled_after=(*order.cancelled_after, order.cancelled + event.units),
     )
 
 
@@ -280,7 +283,8 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
     must_wait_for_added = adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE
     increase = event.total.amount - placed.total.amount
     order = _end_plans(order, event)
-    order = _end_edit(order, status="applied", increase=increase, applied_at=event.at)
+    cancelled = order.cancelled + event.units
+    order = _end_edit(order, status="applied", increase=increase, applied_at=event.at, cancelled_after=cancelled)
     return replace(
         order,
         placed=replace(
@@ -291,7 +295,7 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
             settled=settled,
         ),
         original=order.original or placed,
-        cancelled=order.cancelled + event.units,
+        cancelled=cancelled,
         edited_out=add_units(order.edited_out, event.units),
         risk=None,
         planned_at=None if event.lines else order.planned_at,

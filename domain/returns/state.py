@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Mapping
+from datetime import datetime
 from enum import StrEnum
 
 from msgspec import Struct, field
@@ -33,6 +34,7 @@ class Return(Struct, frozen=True, kw_only=True):
     written_off: tuple[Units, ...] = ()
     settlement: events.ReturnSettled | None = None
     label: ReturnLabel = ReturnLabel()
+    approved_at: datetime | None = None
 
     @property
     def claim(self) -> events.ClaimOpened | None:
@@ -160,7 +162,9 @@ def evolve(returns: Returns, event: events.ReturnEvent) -> Returns:
             return replace(returns, credits=(*returns.credits, event))
         case events.ReturnRequested() | events.ClaimOpened():
             item = Return(opened=event, status=ReturnStatus.REQUESTED)
-        case events.ReturnApproved() | events.ReturnRejected() | events.ReturnCancelled():
+        case events.ReturnApproved():
+            item = replace(returns.by_number[event.number], approved_at=event.at)
+        case events.ReturnRejected() | events.ReturnCancelled():
             item = returns.by_number[event.number]
         case events.ReturnReceived(restocked=restocked, written_off=written_off):
             item = returns.by_number[event.number]

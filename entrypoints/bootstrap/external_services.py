@@ -16,7 +16,7 @@ from orderwright.entrypoints.bootstrap.process_config import policy
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.missing_settings import missing_settings
-from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures
+from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures, ProductNames
 
 if TYPE_CHECKING:
     from orderwright.application.engine.wakeups import SendWakeUps
@@ -49,12 +49,14 @@ class Gateway:
         """The limits and abilities of the payment service."""
         return providers.payment_features(self._settings)
 
-    def router(self, bindings: PaymentBindings, shipments: "CarrierShipments") -> "GatewayRouter":
+    def router(
+        self, bindings: PaymentBindings, shipments: "CarrierShipments", product_names: ProductNames | None = None
+    ) -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.infrastructure.gateways.adapter_selection import build_router
 
         self.refuse_harmful_simulation()
-        return build_router(self._settings, self._exit_stack, bindings, shipments)
+        return build_router(self._settings, self._exit_stack, bindings, shipments, product_names)
 
     def missing_settings(self) -> list[str]:
         """Describe each required setting that has no value, with its valid values."""

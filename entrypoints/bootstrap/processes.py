@@ -74,7 +74,9 @@ def step_worker(
     if gateways is None and runtime.gateway.payment_features.lists_events and Step.SYNC in steps:
         inbox = runtime.webhooks.processor(runtime.messaging.wakeup_sender(), poll_provider=True)
     gateways = gateways or runtime.gateway.router(
-        runtime.storage.store().payment_bindings, runtime.storage.store().carrier_shipments
+        runtime.storage.store().payment_bindings,
+        runtime.storage.store().carrier_shipments,
+        runtime.queries.products.names,
     )
     gateways = replace(gateways, custom_steps=runtime.gateway.custom_steps())
     process = build_worker_process(

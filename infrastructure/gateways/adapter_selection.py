@@ -16,7 +16,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
-from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, Provider
+from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, ProductNames, Provider
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 HTTP_MAX_CONCURRENCY = 256
@@ -27,9 +27,10 @@ def build_router(
     exit_stack: ExitStack,
     bindings: PaymentBindings | None = None,
     shipments: CarrierShipments | None = None,
+    product_names: ProductNames | None = None,
 ) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
-    services = Services(settings, exit_stack, bindings, shipments)
+    services = Services(settings, exit_stack, bindings, shipments, product_names)
     ports = GatewayRouter(
         payments=services.payments(),
         carrier=services.carrier(),
@@ -96,8 +97,9 @@ class Services:
         exit_stack: ExitStack,
         bindings: PaymentBindings | None = None,
         shipments: CarrierShipments | None = None,
+        product_names: ProductNames | None = None,
     ) -> None:
-        self._context = AdapterContext(settings, exit_stack, bindings, shipments)
+        self._context = AdapterContext(settings, exit_stack, bindings, shipments, product_names)
         self._settings = settings
         self._exit_stack = exit_stack
         self.cooperative_services: set[str] = set()

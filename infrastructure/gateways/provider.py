@@ -3,7 +3,7 @@
 Every process imports the descriptions, so a description imports its adapter only inside its functions.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from datetime import datetime
 from math import inf
@@ -26,6 +26,9 @@ if TYPE_CHECKING:
 
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
 
+ProductNames = Callable[[Iterable[str]], Mapping[str, str]]
+"""Looks up the names of decoded SKUs."""
+
 
 class AdapterContext(Struct, frozen=True):
     """The inputs of an adapter, which closes with `exit_stack`. A health check passes no stores."""
@@ -34,6 +37,7 @@ class AdapterContext(Struct, frozen=True):
     exit_stack: ExitStack
     bindings: PaymentBindings | None = None
     shipments: CarrierShipments | None = None
+    product_names: ProductNames | None = None
 
 
 class CallLimit(Struct, frozen=True, kw_only=True):

@@ -1,17 +1,66 @@
-"""Render a customer email."""
+"""Render a customer email, or send the emails of a `Shop` to a real SMTP server."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 from pathlib import Path
 
+from orderwright.application.customer_page.links import CustomerLinks
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.email_details import EmailDetails
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.gateways.mail.provider import SMTP
 from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.template_files import template_files
+from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
+from tests.kit.servers.smtp import SmtpServer, smtp_server
+
+WAREHOUSE = {"name": "Shop", "street": "Weg 1", "postal_code": "10115", "city": "Berlin", "country": "DE"}
+NO_DETAILS = EmailDetails()
+
+
+class MemoryLabelFiles(dict):
+    add = dict.setdefault
+
+    def __bool__(self):
+        return True
+
+
+@contextmanager
+def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]:
+    """Let the shop's worker send its emails through the SMTP adapter with these settings."""
+    with smtp_server() as server, ExitStack() as stack:
+        defaults = {
+            "mail_service": f"smtp://127.0.0.1:{server.port}",
+            "mail_from": "Shop <orders@shop.example>",
+            "ship_from": {"north": WAREHOUSE},
+        }
+        loaded = load(defaults | settings, environment={})[0]
+        router = replace(shop.router, mail=SMTP.build(AdapterContext(loaded, stack, product_names=product_names)))
+        links = CustomerLinks.from_settings(loaded)
+        shop.world._outside = DecryptingGateway(router, shop.world.key_store, MemoryLabelFiles(), links)
+        yield server
+
+
+def text_of(message) -> str:
+    return message.get_body(("plain",)).get_content().replace("\r\n", "\n").replace("\N{MULTIPLICATION SIGN}", "x")
+
+
+def html_of(message) -> str:
+    return message.get_body(("html",)).get_content()
 
 
 def render(
-    name: str, facts: Mapping[str, str], *, directory: Path | None = None, language: str = "en", tracking_url: str = ""
+    name: str,
+    facts: Mapping[str, str],
+    *,
+    directory: Path | None = None,
+    language: str = "en",
+    tracking_url: str = "",
+    details: EmailDetails = NO_DETAILS,
 ) -> RenderedEmail:
     renderer = EmailRenderer(
         template_files(directory), shop="Shop", language=language, links=TrackingLinks(tracking_url)
     )
-    return renderer.render(name, facts, order="1001", to="Ada")
+    return renderer.render(name, facts, order="1001", to="Ada", details=details)

@@ -118,6 +118,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
         """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
         return self.returns.link.paid_order_id if self.returns.link else self.order_id
 
+    def is_free_replacement(self) -> bool:
+        """Return whether this is a replacement order to which no edit has added a price."""
+        return self.returns.link is not None and not self.placed.total.amount
+
     def has_unshipped_goods(self) -> bool:
         """Return whether any unit is neither shipped nor cancelled."""
         parcels = self.fulfillments.values()

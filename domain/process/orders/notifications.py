@@ -1,24 +1,31 @@
 """The step that emails the customer about an order. It selects the email template and its variables."""
 
 from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
+from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.prices import kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, unexpected_response
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.ordinals import ReturnEmail, Template, parse_email
+from orderwright.domain.process.core.ordinals import ReturnEmail, Template, parse_email, return_email_ordinal
 from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, add_units, subtract_units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
 """A template name and its variables."""
 
 _MAX_LISTED_LINES = 20
+_MAX_WAIT_FOR_LABEL = timedelta(minutes=10)
 
 
 def needs_promise_date(view: OrderView, key: JobKey) -> bool:
@@ -27,13 +34,14 @@ def needs_promise_date(view: OrderView, key: JobKey) -> bool:
 
 
 def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Build the email request. A retry has the same content even if the order has changed since."""
+    """Build the email request. A retry has the same `facts` even if the order has changed since."""
     changes: Changes = ()
     if needs_promise_date(view, key):
         units = tuple(backorder.units for backorder in view.order.backorders if backorder.units.quantity)
         prepared = DelayEmailPrepared(units=units, expected_on=context.expected_on.get(key.order_id), at=context.now)
         changes = ((process_stream(key.order_id), (prepared,)),)
-    template, variables = _email_content(after(view, changes), key)
+        view = after(view, changes)
+    template, variables = _email_content(view, key)
     if view.placed.language:
         variables = (*variables, ("language", view.placed.language))
     request = outside.NotifyCustomer(
@@ -43,11 +51,13 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
         template=template,
         facts=variables,
         label_key=_label_key(view, key.ordinal) if template == "return_label" else "",
+        details=_details(view, key, context.now),
     )
     return StepResult(changes=changes, request=request)
 
 
-def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+def conclude_notify(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
+    """Record the result. A label's email that included the approval also finishes the job of the approval."""
     match response:
         case outside.CustomerNotified(message_id=message_id):
             detail = message_id
@@ -55,8 +65,11 @@ def conclude_notify(_view: OrderView, key: JobKey, response: outside.Answer, con
             detail = f"refused ({code})"
         case _:
             raise unexpected_response(key, response)
-    done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)
-    return StepResult(changes=((process_stream(key.order_id), (done,)),))
+    done = [StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)]
+    number = parse_email(key.ordinal).number
+    if isinstance(response, outside.ApprovalIncluded) and _is_unsent(view, number, ReturnEmail.RETURN_APPROVED):
+        done.append(replace(done[0], ordinal=return_email_ordinal(number, ReturnEmail.RETURN_APPROVED)))
+    return StepResult(changes=((process_stream(key.order_id), tuple(done)),))
 
 
 def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
@@ -94,9 +107,8 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
         case Template.PLACED:
             placed = view.order.original or view.placed
-            ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
-                _lines_variable(view, ordered),
+                _lines_variable(view, kept_units(placed)),
                 *_amount_variables(placed.total.amount, placed.total.currency),
             )
         case Template.DELAYED if view.process.delay_email:
@@ -179,3 +191,70 @@ def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
     listed = [f"{units.quantity} x {decode_id(units.sku)}" for units in items[:_MAX_LISTED_LINES]]
     more = [f"and {len(items) - _MAX_LISTED_LINES} more"] if len(items) > _MAX_LISTED_LINES else []
     return "lines", ", ".join([*listed, *more])
+
+
+def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
+    """Select the items that the email is about. A free replacement has no prices."""
+    order = view.order
+    placed = view.placed
+    details = EmailDetails(currency="" if view.is_free_replacement() else placed.total.currency)
+    template, number, return_email = parse_email(key.ordinal)
+    if return_email:
+        return _return_details(view, details, number, return_email, now)
+    match template:
+        case Template.SHIPPED | Template.READY_FOR_PICKUP:
+            earlier = [parcel for n, parcel in view.fulfillments.items() if n < key.part and not parcel.stood_down]
+            earlier_units = [units for parcel in earlier for units in parcel.units]
+            items = priced_items(placed, view.fulfillments[key.part].units, earlier_units)
+        case Template.PLACED:
+            placed = order.original or placed
+            items = priced_items(placed, kept_units(placed))
+            details = replace(details, totals=totals(placed))
+        case Template.DELAYED if view.process.delay_email:
+            items = priced_items(placed, view.process.delay_email.units)
+        case Template.REFUNDED:
+            items = priced_items(placed, view.payment.refunds[number].units)
+            details = replace(details, currency="")  # fees and earlier refunds make the amount differ from the prices
+        case Template.CANCELLED:
+            cancelled = order.cancelled_after[number - 1]
+            partial = [units for lines in order.cancelled_lines.values() for units in lines]
+            rest = add_units((), subtract_units(cancelled, [*order.edited_out, *partial]))
+            items = priced_items(placed, order.cancelled_lines.get(number, rest), kept_units(placed, cancelled))
+        case Template.EDITED:
+            edit = order.edits[number - 1]
+            added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in edit.request.lines]
+            items = priced_items(placed, added)
+            removed = priced_items(placed, edit.request.units, kept_units(placed, edit.cancelled_after))
+            details = replace(details, removed=removed)
+        case _:  # `Template.PAYMENT_DECLINED`
+            items = priced_items(placed, kept_units(placed, order.cancelled))
+            details = replace(details, totals=totals(placed, order.cancelled))
+    return replace(details, items=items)
+
+
+def _return_details(
+    view: OrderView, details: EmailDetails, number: int, email: ReturnEmail, now: datetime
+) -> EmailDetails:
+    item = view.returns.require(number)
+    units = item.opened.units
+    is_label_coming = bool(item.label_call() or item.label.purchased)
+    is_just_approved = item.approved_at is not None and now < item.approved_at + _MAX_WAIT_FOR_LABEL
+    match email:
+        case ReturnEmail.RETURN_APPROVED if is_label_coming and is_just_approved:
+            if _is_unsent(view, number, ReturnEmail.RETURN_LABEL):
+                details = replace(details, approval="may_wait")
+        case ReturnEmail.RETURN_LABEL if item.status is ReturnStatus.APPROVED:
+            if _is_unsent(view, number, ReturnEmail.RETURN_APPROVED):
+                details = replace(details, approval="is_unsent")
+        case ReturnEmail.RETURN_RECEIVED:
+            units = add_units((), item.restocked + item.written_off)
+        case ReturnEmail.REPLACEMENT_CREATED if item.settlement:
+            units = item.settlement.units
+    is_free = item.is_unbilled() or email is ReturnEmail.REPLACEMENT_CREATED
+    return replace(details, items=priced_items(view.placed, units), currency="" if is_free else details.currency)
+
+
+def _is_unsent(view: OrderView, number: int, email: ReturnEmail) -> bool:
+    """Return whether this email about a return is neither sent, rejected nor a dead letter."""
+    key = (Step.NOTIFY, 0, return_email_ordinal(number, email))
+    return key not in view.process.done and key not in view.process.failed

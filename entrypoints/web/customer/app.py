@@ -77,6 +77,7 @@ class CustomerApplication:
             handler=runtime.handler(),
             labels=runtime.queries.label_documents,
             promises=runtime.queries.promises(),
+            products=runtime.queries.products,
             attempts=runtime.web_users(),
             tracking_url=runtime.queries.tracking_url(),
         )
@@ -184,6 +185,7 @@ class CustomerApplication:
             return_deadline=self._orders.return_deadline(order),
             return_form=order.view.returns.next_number(),
             return_reason=reason,
+            gets_label=bool(order.postal_code) and self._orders.gets_label(order),
             can_cancel=self._orders.can_cancel(order),
         )
         html = self._renderer.order(self._orders.content(order), access, order.view.placed.language, error)

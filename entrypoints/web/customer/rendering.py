@@ -13,6 +13,7 @@ from pathlib import Path
 from string import Formatter
 
 from babel import Locale
+from babel.units import format_unit
 from jinja2 import DictLoader
 
 from orderwright.application.customer_page.branding import Asset, read_logo, shop_name, text_color
@@ -22,6 +23,7 @@ from orderwright.application.files.text_files import UnreadableTextError, decode
 from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.order.prices import Totals
 from orderwright.domain.returns import ReturnReason
 from orderwright.domain.values import Address, Money
 
@@ -40,6 +42,7 @@ class Access:
     return_form: int
     can_cancel: bool
     return_reason: str = ""
+    gets_label: bool = False
 
 
 class PageRenderer:
@@ -91,6 +94,7 @@ class PageRenderer:
             t=lambda key, **variables: texts[key].format(**variables),
             date=day,
             money=lambda value: amount(value.amount, value.currency, locale_),
+            days=lambda count: format_unit(count, "duration-day", locale=locale_),
             country=lambda code: locale_.territories.get(code, code),
         )
 
@@ -110,6 +114,8 @@ class PageRenderer:
             replacements=["1001-R1"],
             refunded=money,
             refund_pending=money,
+            totals=Totals(goods=1990, cancelled=990, shipping=500, fees=(), total=1500, has_tax_or_discount=True),
+            return_days=30,
         )
         address = Address(name="Customer", street="1 Main Street", city="Bath", country="GB")
         access = Access(

@@ -15,7 +15,7 @@ from hashlib import sha256
 
 from orderwright.domain.shipping import LabelDocument
 from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender
-from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
+from orderwright.infrastructure.gateways.mail.rendering import LOGO_CONTENT_ID, RenderedEmail
 
 LABEL_EXTENSIONS = {"application/pdf": "pdf", "image/png": "png", "image/svg+xml": "svg"}
 """The label formats that a customer can print without a label printer."""
@@ -54,6 +54,11 @@ def compose(
     mail.set_content(email.text, cte="quoted-printable")
     if email.html is not None:
         mail.add_alternative(email.html, subtype="html", cte="quoted-printable")
+    if email.logo:
+        *_, html = mail.iter_parts()
+        maintype, subtype = email.logo.media_type.split("/")
+        inline = {"cid": f"<{LOGO_CONTENT_ID}>", "disposition": "inline", "filename": f"logo.{subtype}"}
+        html.add_related(email.logo.content, maintype, subtype, **inline)
     if label:
         maintype, subtype = label.media_type.split("/")
         filename = f"return-label.{LABEL_EXTENSIONS[label.media_type]}"

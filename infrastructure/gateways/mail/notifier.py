@@ -5,40 +5,59 @@ goes to the shop's sender address.
 
 If the server's reply is lost, Orderwright cannot find out whether the server accepted the email. Orderwright then sends
 the email once more, so the customer may receive it twice.
+
+A return's approval and its label are one email, unless the shop has customized either. The approval waits for the
+label's email, and is sent on its own if that email is late or fails.
 """
 
 import ssl
 from collections.abc import Mapping
+from datetime import timedelta
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import Misconfigured
-from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
+from orderwright.domain.email_details import EmailDetails
+from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
+from orderwright.domain.order.prices import PricedItem
+from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, NotifyCustomer, Pending, Refused
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
 from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, compose
-from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer
+from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
+from orderwright.infrastructure.gateways.provider import ProductNames
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
+
+_LABEL_POLL_INTERVAL = timedelta(seconds=30)
+_EMAILS_ABOUT_MONEY = frozenset({"order_placed", "order_edited", "payment_declined", "payment_unfinished"})
+"""The emails that show the prices of a gift. The buyer may forward the others to its recipient."""
 
 
 class SmtpNotifier:
     """Renders and sends customer emails. Thread-safe."""
 
     def __init__(
-        self, pool: SmtpPool, renderer: EmailRenderer, sender: Sender, warehouses: Mapping[str, Address] | None = None
+        self,
+        pool: SmtpPool,
+        renderer: EmailRenderer,
+        sender: Sender,
+        warehouses: Mapping[str, Address] | None = None,
+        product_names: ProductNames | None = None,
     ) -> None:
         self._pool = pool
         self._renderer = renderer
         self._sender = sender
         self._warehouses = warehouses or {}
+        self._product_names = product_names
 
-    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
+    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused | Pending:
         person = require_decrypted(request.person)
         if not person.email:
             return Refused(code="no_address")
@@ -50,12 +69,19 @@ class SmtpNotifier:
         facts = dict(request.facts)
         if address := self._warehouses.get(facts.get("warehouse", "")):
             facts["return_address"] = _format_address(address)
+        details = request.details
+        if details.approval and self._has_custom_return_emails(facts):
+            details = replace(details, approval="")
+        if details.approval == "may_wait":
+            return Pending(reference=request.key, after=_LABEL_POLL_INTERVAL)
+        if person.gift_message and request.template not in _EMAILS_ABOUT_MONEY:
+            details = replace(details, currency="")
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
-        email = self._renderer.render(
-            request.template, facts, order=id_encoding.decode_id(request.order_id), to=customer
-        )
+        order = id_encoding.decode_id(request.order_id)
+        email = self._renderer.render(request.template, facts, order=order, to=customer, details=self._named(details))
         message = compose(email, key=request.key, sender=self._sender, to=to, label=request.label)
-        return self._pool.send(message) or CustomerNotified(message_id=message.message_id)
+        sent = ApprovalIncluded if details.approval == "is_unsent" else CustomerNotified
+        return self._pool.send(message) or sent(message_id=message.message_id)
 
     def check(self) -> str | None:
         """Test the connection and login without sending. Return the error message, or None on success."""
@@ -63,6 +89,22 @@ class SmtpNotifier:
 
     def close(self) -> None:
         self._pool.close()
+
+    def _has_custom_return_emails(self, facts: Mapping[str, str]) -> bool:
+        return any(self._renderer.is_customized(name, facts) for name in ("return_approved", "return_label"))
+
+    def _named(self, details: EmailDetails) -> EmailDetails:
+        """Give the product's name to each item whose line has none."""
+        skus = {item.sku for item in (*details.items, *details.removed) if not item.name}
+        try:
+            names = self._product_names(skus) if skus and self._product_names else {}
+        except StoreUnavailable as error:
+            raise Transient(f"cannot read the product names: {error.reason}") from None
+
+        def named(items: tuple[PricedItem, ...]) -> tuple[PricedItem, ...]:
+            return tuple(replace(item, name=item.name or names.get(item.sku, "")) for item in items)
+
+        return replace(details, items=named(details.items), removed=named(details.removed))
 
 
 def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
@@ -75,6 +117,8 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
     tracking_url: str = "",
     tracking_urls: Mapping[str, str] | None = None,
     warehouses: Mapping[str, Address] | None = None,
+    brand: Brand | None = None,
+    product_names: ProductNames | None = None,
     threads: int,
     deadline_s: float,
     tls: ssl.SSLContext | None = None,
@@ -82,26 +126,16 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
     """Create a notifier. `threads=0` means a single caller. Raise `Misconfigured` for invalid settings or templates."""
     from_address = parse_sender(sender)
     server = mail_server(url, password=password, client=from_address.mailbox.domain, tls=tls)
-    return SmtpNotifier(
-        SmtpPool(server, threads=max(1, threads), deadline_s=deadline_s),
-        _create_renderer(
-            templates, shop=from_address.name, language=language, links=TrackingLinks(tracking_url, tracking_urls)
-        ),
-        from_address,
-        warehouses,
-    )
+    files = template_files(templates)
+    links = TrackingLinks(tracking_url, tracking_urls)
+    renderer = EmailRenderer(files, shop=from_address.name, language=language, links=links, brand=brand)
+    if problems := (*files.problems, *find_problems(renderer)):
+        raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
+    pool = SmtpPool(server, threads=max(1, threads), deadline_s=deadline_s)
+    return SmtpNotifier(pool, renderer, from_address, warehouses, product_names)
 
 
 def _format_address(address: Address) -> str:
     city = " ".join(filter(None, (address.postal_code, address.city)))
     parts = (address.company, address.name, address.street, address.street2, city, address.region, address.country)
     return ", ".join(filter(None, parts))
-
-
-def _create_renderer(directory: Path | None, *, shop: str, language: str, links: TrackingLinks) -> EmailRenderer:
-    templates = template_files(directory)
-    renderer = EmailRenderer(templates, shop=shop, language=language, links=links)
-    problems = (*templates.problems, *find_problems(renderer))
-    if problems:
-        raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
-    return renderer

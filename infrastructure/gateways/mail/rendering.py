@@ -3,6 +3,10 @@
 The renderer tries the customer's language, then the shop's language, then English. It uses the first language that has
 a plain-text template for the email.
 
+An email that the shop has not customized comes from `branded/`, which has the wording of each language and one layout
+for each part. Every other email comes from `templates/` and the shop's files. Shops extend and include the files in
+`templates/`, so their output must not change.
+
 If the shop overrides the plain-text template but not the HTML template, the email has no HTML version. The built-in
 HTML would not match the shop's wording.
 """
@@ -15,11 +19,13 @@ from typing import NoReturn
 
 from babel import Locale
 from jinja2 import StrictUndefined, TemplateRuntimeError, TemplateSyntaxError, pass_context
-from jinja2.loaders import FunctionLoader
+from jinja2.loaders import FunctionLoader, PackageLoader
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
-from orderwright.application.locale_formatting import format_long_date, language_fallbacks, locale
+from orderwright.application.customer_page.branding import Asset, text_color
+from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.errors import Misconfigured, Poison
 from orderwright.infrastructure.gateways.mail import template_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
@@ -27,19 +33,32 @@ from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 ENGLISH = "en"
 MAX_SUBJECT_LENGTH = 200
+LOGO_CONTENT_ID = "logo@orderwright.invalid"
 
 _LOCALE_KEY = "_locale"
+_MAX_ITEMS = 100  # Gmail truncates an email at about 100 kB
+_NO_DETAILS = EmailDetails()
 _BLANK_LINES = re.compile(r"\n{3,}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Brand:
+    """The name, color and logo in the emails that the shop has not customized."""
+
+    name: str
+    color: str = "#1f4e79"
+    logo: Asset | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedEmail:
-    """A rendered email. `language` is the language of the template that was used."""
+    """A rendered email. `language` is the language of the template that was used. The HTML refers to `logo`."""
 
     subject: str
     text: str
     html: str | None
     language: str
+    logo: Asset | None = None
 
 
 class RenderError(Poison):
@@ -51,26 +70,39 @@ class RenderError(Poison):
 
 
 class EmailRenderer:
-    """Thread-safe email renderer. `shop` is the shop name shown in emails."""
+    """Thread-safe email renderer. `shop` is the shop name that custom templates show."""
 
     def __init__(
-        self, templates: TemplateFiles, *, shop: str, language: str = ENGLISH, links: TrackingLinks | None = None
+        self,
+        templates: TemplateFiles,
+        *,
+        shop: str,
+        language: str = ENGLISH,
+        links: TrackingLinks | None = None,
+        brand: Brand | None = None,
     ) -> None:
         self.files = templates.files
         self.environment = _environment(templates)
+        self._branded = self.environment.overlay(
+            loader=PackageLoader(__package__, "branded"), autoescape=lambda name: name == "email.html"
+        )
+        self._brand = brand or Brand(name=shop)
         self._shop = shop
         self._language = self._validate_language(language)
         self._links = links or TrackingLinks()
 
-    def render(self, name: str, facts: template_context.Variables, *, order: str, to: str) -> RenderedEmail:
+    def render(
+        self, name: str, facts: template_context.Variables, *, order: str, to: str, details: EmailDetails = _NO_DETAILS
+    ) -> RenderedEmail:
         """Render the template `name` for a decoded order ID and a customer name (`to`), or raise `RenderError`."""
-        preferred = template_context.one_line(facts.get("language", "")) or self._language
+        preferred = self._preferred_language(facts)
         language = self._select_language(name, preferred)
         locale_ = _select_locale(preferred, language)
         values = {
             "status_url": "",
             **template_context.DEFAULTS.get(name, {}),
             **template_context.build_context(facts, locale_, self._links),
+            **template_context.item_variables(details, locale_),
             "order": template_context.one_line(order),
             "name": template_context.one_line(to),
             "shop": self._shop,
@@ -78,7 +110,10 @@ class EmailRenderer:
             "direction": "rtl" if locale_.character_order == "right-to-left" else "ltr",
             _LOCALE_KEY: locale_,
         }
-        text, html = f"{language}/{name}.txt", f"{language}/{name}.html"
+        if not self.is_customized(name, facts):
+            return self._render_branded(name, values, details, language, locale_)
+        text = f"{language}/{name}.txt"
+        html = f"{language}/{name}.html"
         subject, body = self._split_subject(text, self._render_template(text, values))
         has_html = html in self.files and self.files[html].is_custom >= self.files[text].is_custom
         return RenderedEmail(
@@ -87,6 +122,38 @@ class EmailRenderer:
             html=self._render_template(html, values) if has_html else None,
             language=language,
         )
+
+    def is_customized(self, name: str, facts: template_context.Variables) -> bool:
+        """Return whether the shop overrides this email, or a built-in partial in the language of this email."""
+        language = self._select_language(name, self._preferred_language(facts))
+        own = (f"{name}.txt", f"{name}.html", "_lines.txt", "_lines.html", "_link.txt", "_link.html", "_reason.html")
+        paths = ["_layout.html", *(f"{language}/{file}" for file in own)]
+        return any(self.files[path].is_custom for path in paths if path in self.files)
+
+    def _render_branded(
+        self, name: str, values: Mapping[str, object], details: EmailDetails, language: str, locale_: Locale
+    ) -> RenderedEmail:
+        brand = self._brand
+        values = {
+            **values,
+            "email": name,
+            "max_items": _MAX_ITEMS,
+            "shop": brand.name,
+            "color": brand.color,
+            "text_color": text_color(brand.color),
+            "logo_id": LOGO_CONTENT_ID if brand.logo else "",
+            "totals": details.totals if details.currency else None,
+            "money": lambda minor_units: amount(minor_units, details.currency, locale_),
+            "one_line": template_context.one_line,
+            "includes_approval": details.approval == "is_unsent",
+        }
+        text = self._branded.get_template("email.txt").render(values)
+        subject, body = self._split_subject(f"{language}/{name}.txt", text)
+        html = self._branded.get_template("email.html").render(values)
+        return RenderedEmail(subject=subject, text=body, html=html, language=language, logo=brand.logo)
+
+    def _preferred_language(self, facts: template_context.Variables) -> str:
+        return template_context.one_line(facts.get("language", "")) or self._language
 
     def _validate_language(self, language: str) -> str:
         """Require all mandatory templates in the shop's language, instead of silently falling back to English."""

@@ -10,7 +10,9 @@ from collections.abc import Mapping
 from babel import Locale
 
 from orderwright.application.locale_formatting import amount
+from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.order.events import CancelReason
+from orderwright.domain.order.prices import PricedItem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]
@@ -89,6 +91,16 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
         paid = int(facts["second_payment"])
         values["second_payment"] = amount(paid, facts["currency"], locale_) if paid else ""
     return values
+
+
+def item_variables(details: EmailDetails, locale_: Locale) -> dict[str, object]:
+    """Return `items` and `removed_items`. A product without a name shows its SKU."""
+
+    def describe(item: PricedItem) -> dict[str, object]:
+        price = amount(item.price, details.currency, locale_) if details.currency else ""
+        return {"name": one_line(item.name) or one_line(item.sku), "quantity": item.quantity, "price": price}
+
+    return {"items": list(map(describe, details.items)), "removed_items": list(map(describe, details.removed))}
 
 
 def _split_lines(text: str) -> tuple[list[str], int]:

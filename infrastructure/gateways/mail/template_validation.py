@@ -10,13 +10,18 @@ from itertools import product
 from babel import Locale
 from jinja2 import Environment, TemplateSyntaxError, meta, nodes
 
+from orderwright.domain.email_details import EmailDetails
+from orderwright.domain.order.prices import PricedItem
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, RenderError
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES, Variables, build_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
-COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction", "status_url"})
+COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction", "status_url", "items", "removed_items"})
 """Variables available in every template."""
+
+_ITEMS = (PricedItem(line=1, sku="A", name="Cup", quantity=2, price=1990),)
+_DETAILS = EmailDetails(items=_ITEMS, removed=_ITEMS, currency="EUR")
 
 
 def find_problems(renderer: EmailRenderer) -> tuple[TemplateProblem, ...]:
@@ -74,7 +79,8 @@ def _render_samples(renderer: EmailRenderer, name: str) -> Iterator[TemplateProb
     for example, url in product(EMAIL_SAMPLES.get(email_name, ()), ("", "https://orders.shop.example/sample")):
         variables: Variables = {**example, "language": language, "status_url": url}
         try:
-            renderer.render(email_name, variables, order="1001", to="Ada Lovelace")
+            if renderer.is_customized(email_name, variables):
+                renderer.render(email_name, variables, order="1001", to="Ada Lovelace", details=_DETAILS)
         except RenderError as error:
             yield error.problem
 

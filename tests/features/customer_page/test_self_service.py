@@ -2,16 +2,19 @@
 
 import pytest
 
+from orderwright import commands as c
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.customer.app import CustomerApplication
 from tests.kit.orders import BERLIN, order_document
 from tests.kit.web.visitor import KEY, URL, Visitor
 
+PRODUCTS = {"pot": {"name": "Teapot"}}
+
 
 @pytest.fixture
 def orderwright_settings():
-    return {"customer_url": URL, "customer_link_keys": KEY, "customer_cancellation": True}
+    return {"customer_url": URL, "customer_link_keys": KEY, "customer_cancellation": True, "products": PRODUCTS}
 
 
 @pytest.fixture
@@ -37,3 +40,25 @@ def test_a_customer_cancels_an_order_that_has_not_shipped(pipeline, visitor):
     pipeline.run_until_idle()
     assert pipeline.client.get_order("o1").outcome == "cancelled"
     assert "Your order was cancelled" in visitor.get()
+    assert not any(text in visitor.get() for text in ("€", "return period"))
+
+
+def test_the_page_shows_the_prices_and_the_return_rules_without_the_postal_code(pipeline, visitor):
+    pipeline.client.execute(c.CancelOrder("o1", lines={1: 1}))
+    pipeline.run_until_idle()
+    page = visitor.get()
+    assert "cup x 2 €6.66 Teapot x 1 €30.00" in page
+    assert "Cancelled cup x 1 €3.34 Order total Items €40.00 Cancelled -€3.34 Shipping €4.99 Total €41.65" in page
+    assert "return period is 30 days from the day you receive an item. Please request your return before" in page
+    assert pipeline.client.get_order("o1").captured == 4165
+
+
+def test_the_page_of_a_gift_or_a_free_replacement_shows_no_prices(pipeline, visitor):
+    pipeline.client.submit(order_document("gift", gift_message="Happy birthday"))
+    pipeline.run_until_idle()
+    pipeline.client.execute(c.CreateReturn("o1"))
+    pipeline.client.execute(c.ReceiveReturn("o1", number=1, restock=True, resolution="replace"))
+    for order_id in ("gift", "o1-R1"):
+        visitor.url = pipeline.client.get_order(order_id, personal_data=True).status_url
+        assert "cup x 3 Teapot x 1" in visitor.get()
+        assert "€" not in visitor.get()

@@ -52,7 +52,8 @@ def emails(shop, language="en"):
         if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
             key = JobKey(order_id="o1", step=event.step, part=event.part, ordinal=event.ordinal)
             request = begin_notify(shop.view("o1"), key, Context(now=shop.store.now())).request
-            result.append((request.template, render(request.template, dict(request.facts), language=language).text))
+            email = render(request.template, dict(request.facts), language=language, details=request.details)
+            result.append((request.template, email.text.replace("\N{MULTIPLICATION SIGN}", "x")))
     return result
 
 
@@ -113,7 +114,8 @@ def test_cancellations_after_an_edit_name_only_the_units_that_they_cancel(shop):
     assert cancellations == [(["big/pot"], True), (["cup"], False)]
     sent = dict(emails(shop))
     assert list(sent) == ["order_placed", "lines_cancelled", "order_cancelled"]
-    assert ("1 x big/pot" in sent["lines_cancelled"], "big/pot" in sent["order_placed"]) == (True, False)
+    assert ("1 x Big pot" in sent["lines_cancelled"], "Big pot" in sent["order_placed"]) == (True, False)
+    assert "items:\n\n- 3 x cup: €10.00\n\n" in sent["order_cancelled"]
 
 
 def test_each_email_describes_its_own_edit(shop):
@@ -121,9 +123,9 @@ def test_each_email_describes_its_own_edit(shop):
     shop.do(c.EditOrder("o1", add=LID, payment=TOKEN, notify=True))
     shop.do(c.EditOrder("o1", remove={1: 3}, notify=True))
     same, higher, lower = (text for template, text in emails(shop) if template == "order_edited")
-    assert "We removed these items:\n\n- 1 x pot\n\nWe added these items:\n\n- 1 x big/pot\n\nYour total stays" in same
-    assert "€7.00 higher.\nYou paid €7.00 for this change in a separate payment." in higher
-    assert ("€10.00 lower" in lower, "removed" in higher, "added" in lower, "paid" in lower) == (True, *[False] * 3)
+    assert "Removed:\n- 1 x pot: €30.00\n\nAdded:\n- 1 x Big pot: €30.00\n\nYour total stays" in same
+    assert "€7.00 higher.\n\nYou paid €7.00 for this change in a separate payment." in higher
+    assert ("€10.00 lower" in lower, "Removed" in higher, "Added" in lower, "paid" in lower) == (True, *[False] * 3)
     assert "7,00\xa0€ gesondert bezahlt" in emails(shop, "de")[2][1]
 
 

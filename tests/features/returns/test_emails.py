@@ -1,44 +1,43 @@
 """Customer emails about returns, from the command to a real SMTP server."""
 
-from contextlib import closing
-from dataclasses import replace
+import json
+from datetime import timedelta
 
 import pytest
 
 from orderwright import commands as c
+from orderwright.domain.outside import Pending, Refused
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
-from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
-from tests.kit.servers.smtp import smtp_server
+from tests.kit.emails import html_of, mail_server_of, text_of
 
 HOME = Address(name="Test Customer", street="Weg 2", postal_code="53111", city="Bonn", country="DE")
-WAREHOUSES = {"north": Address(name="Shop", street="Weg 1", postal_code="10115", city="Berlin", country="DE")}
-
-
-class MemoryLabelFiles(dict):
-    add = dict.setdefault
-
-    def __bool__(self):
-        return True
+APPROVED = "Ihre Rücksendung ist bestätigt: Bestellung o1"
+LABEL = "Ihr Rücksendeetikett: Bestellung o1"
 
 
 @pytest.fixture
-def inbox(stocked):
-    """The emails that the German customer of order `o1` gets after its delivery."""
-    world = stocked.world
-    [key] = world.key_store.get_or_create_keys([CustomerIdentity(customer_id="c1")])
+def shipped(stocked):
+    """A shop that has delivered order `o1` to a German customer."""
+    [key] = stocked.world.key_store.get_or_create_keys([CustomerIdentity(customer_id="c1")])
     stocked.submit(language="de", person=key.encrypt_person(Person(ship_to=HOME, email="customer@example.com")))
     stocked.ship()
-    options = {"sender": "Shop <orders@shop.example>", "warehouses": WAREHOUSES, "threads": 1, "deadline_s": 30}
-    with smtp_server() as server, closing(smtp_notifier(f"smtp://127.0.0.1:{server.port}", **options)) as mail:
-        router = replace(world.services.gateways(), mail=mail)
-        world._outside = DecryptingGateway(router, world.key_store, MemoryLabelFiles())
+    stocked.world.services.behave(sample_labels=True)
+    return stocked
+
+
+@pytest.fixture
+def inbox(shipped):
+    with mail_server_of(shipped) as server:
         yield server.messages
 
 
+def summary(inbox):
+    """Return the subject of each email, and its number of attachments."""
+    return [(email["Subject"], len(list(email.iter_attachments()))) for email in inbox]
+
+
 def test_the_customer_gets_one_email_for_each_step(stocked, inbox):
-    stocked.world.services.behave(sample_labels=True)
     for command in (
         c.CreateReturn("o1", approve=False),
         c.RejectReturn("o1", number=1),
@@ -49,17 +48,89 @@ def test_the_customer_gets_one_email_for_each_step(stocked, inbox):
         c.SettleReturn("o1", number=2, resolution="replace"),
     ):
         stocked.do(command)
-    expected = ("nicht zurücknehmen", "Shop, Weg 1, 10115 Berlin", "2 x cup", "zurückerhalten", "Bestellnummer o1-R2")
+    expected = (
+        "nicht zurücknehmen",
+        "Shop, Weg 1, 10115 Berlin",
+        "Rücksendeetikett",
+        "zurückerhalten",
+        "Bestellnummer o1-R2",
+    )
     for email, text in zip(inbox, expected, strict=True):
-        assert text in email.get_body(("plain",)).get_content()
-        assert text in email.get_body(("html",)).get_content()
+        assert text in text_of(email)
+        assert text in html_of(email)
+    assert "- 2 x cup: 6,66\xa0€\n" in text_of(inbox[2])
+    assert "- 1 x cup: 3,33\xa0€\n" in text_of(inbox[3])
+    assert "- 2 x cup\n" in text_of(inbox[4]), "a free replacement has no price"
     [label] = inbox[2].iter_attachments()
     assert stocked.view("o1").returns.require(2).label.purchased.tracking.encode() in label.get_content()
 
 
-def test_a_label_email_without_a_file_needs_attention(stocked, inbox):
+def test_the_approval_and_the_label_are_one_email(stocked, inbox):
+    stocked.do(c.CreateReturn("o1", approve=False, label=True))
+    stocked.advance(days=1)
+    stocked.do(c.ApproveReturn("o1", number=1))
+    assert (summary(inbox), list(stocked.store.runs())) == ([(APPROVED, 1)], [])
+    assert "Rücksendenummer 1" in text_of(inbox[0])
+
+
+def test_a_label_without_a_file_needs_attention_and_the_approval_is_sent_alone(stocked, inbox):
+    stocked.world.services.behave(sample_labels=False)
     stocked.do(c.CreateReturn("o1", label=True))
-    assert (len(inbox), stocked.items()) == (1, ["email-1"])
+    stocked.advance(minutes=1)
+    assert (summary(inbox), stocked.items()) == ([(APPROVED, 0)], ["email-1"])
+
+
+def test_the_approval_is_sent_alone_if_the_carrier_rejects_the_label(stocked, inbox, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(stocked.router.carrier, "buy_return_label", lambda _request: Refused(code="no_rate"))
+        stocked.do(c.CreateReturn("o1", label=True))
+        stocked.advance(minutes=1)
+    assert summary(inbox) == [(APPROVED, 0)]
+    stocked.do(c.RequestReturnLabel("o1", number=1))
+    assert summary(inbox) == [(APPROVED, 0), (LABEL, 1)]
+
+
+def test_the_approval_waits_at_most_ten_minutes_for_a_late_label(stocked, inbox, monkeypatch):
+    later = Pending(reference="label", after=timedelta(minutes=30))
+    with monkeypatch.context() as patch:
+        patch.setattr(stocked.router.carrier, "buy_return_label", lambda _request: later)
+        stocked.do(c.CreateReturn("o1", label=True))
+        stocked.advance(minutes=9)
+        assert summary(inbox) == []
+        stocked.advance(minutes=1)
+        assert summary(inbox) == [(APPROVED, 0)]
+    stocked.advance(hours=1)
+    assert summary(inbox) == [(APPROVED, 0), (LABEL, 1)]
+
+
+def test_an_outage_of_the_mail_server_loses_neither_the_approval_nor_the_label(shipped):
+    with mail_server_of(shipped) as server:
+        server.replies["DATA"] = "451 try again later"
+        shipped.do(c.CreateReturn("o1", label=True))
+        server.replies.clear()
+        shipped.advance(minutes=5)
+        shipped.advance(minutes=10)
+    assert (summary(server.messages), list(shipped.store.runs())) == ([(APPROVED, 1)], [])
+
+
+@pytest.mark.parametrize(
+    ("name", "subjects"), [("return_approved", ["Own", LABEL]), ("return_label", [APPROVED, "Own"])]
+)
+def test_a_shop_with_its_own_template_for_either_email_sends_both(shipped, tmp_path, name, subjects):
+    (tmp_path / "de").mkdir()
+    (tmp_path / "de" / f"{name}.txt").write_text("Subject: Own\n\n{{ lines[0] }}")
+    with mail_server_of(shipped, mail_templates=tmp_path) as server:
+        shipped.do(c.CreateReturn("o1", label=True))
+    assert summary(server.messages) == list(zip(subjects, (0, 1), strict=True))
+
+
+def test_an_email_service_gets_both_messages_with_their_usual_keys_and_facts(shipped):
+    shipped.do(c.CreateReturn("o1", lines={1: 2}, label=True))
+    facts = {"return_number": "1", "lines": "2 x cup", "warehouse": "north", "language": "de"}
+    assert [(row["key"], row["template"], json.loads(row["facts"])) for row in shipped.ledger("mails")[1:]] == [
+        ("o1:notify:0:4000011", "return_approved", facts),
+        ("o1:notify:0:4000014", "return_label", facts),
+    ]
 
 
 def test_a_return_that_is_cancelled_before_its_email_sends_nothing(stocked, inbox):

@@ -37,6 +37,7 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             "ORDERWRIGHT_MAIL_FROM": "Tea & Co. <orders@shop.example>",
             "ORDERWRIGHT_CUSTOMER_URL": f"http://127.0.0.1:{port}",
             "ORDERWRIGHT_CUSTOMER_LINK_KEYS": "k" * 32,
+            "ORDERWRIGHT_PRODUCTS": '{"TEA": {"name": "Green tea"}}',
         }
         (tmp_path / "customer").mkdir()  # the shop's own web process writes a log of the same name
         program = Program(tmp_path / "customer", {"DATABASE_URL": database, **settings})
@@ -48,11 +49,12 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             shop.process_orders("A-1", ship_to=HOME, email="customer@example.com")
             await_that(lambda: mail.messages)
             [link] = re.findall(r"View your order: (\S+)", mail.messages[0].get_body(("plain",)).get_content())
-            assert f'<a href="{link}">' in mail.messages[0].get_body(("html",)).get_content()
+            assert f'<a href="{link}" ' in mail.messages[0].get_body(("html",)).get_content()
+            assert "Green tea" in mail.messages[0].get_body(("plain",)).get_content()
             web.await_output("customer's page")
             customer = DashboardDriver(browser, link)
             customer.start()
-            check_page("Tea & Co.", "Order A-1", "Tracking number")
+            check_page("Tea & Co.", "Order A-1", "Green tea", "Total", "return period", "Tracking number")
 
             customer.fill("10115", "Postal code")
             customer.click_button("Continue")
@@ -68,7 +70,9 @@ def test_a_customer_gets_from_the_email_to_the_return_label(browser: Chrome, dat
             customer.wait_for_text("We have received your request")
 
             staff.execute(ApproveReturn("A-1", number=1))
-            await_that(lambda: len(mail.messages) == 3)
+            await_that(lambda: len(mail.messages) == 2)
+            assert mail.messages[1]["Subject"] == "Your return is approved: order A-1"
+            assert [file.get_filename() for file in mail.messages[1].iter_attachments()] == ["return-label.svg"]
             browser.refresh()
             check_page("Your return is approved")
             customer.click_button("Download return label")

@@ -188,7 +188,8 @@ def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
     site.do(c.ExpectStock("MAIN", "CUP", 5, delivery="D-1", date=day))
     visitor = site.submit("A-1", lines=[TEA, {"sku": "SET", "quantity": 2, "amount": 2000}], total=3500)
     assert re.search(
-        rf"Part of your order.*Track parcel.*Waiting for stock SET Expected in stock on \w+ {day.day},", visitor.get()
+        rf"Part of your order.*Track parcel.*Waiting for stock SET x 2 Expected in stock on \w+ {day.day},",
+        visitor.get(),
     )
     site.do(c.ReceiveStock("MAIN", "CUP", 5, delivery="D-1"))
     assert re.search("request your return before.*SET Up to 2", visitor.unlock())
@@ -263,7 +264,7 @@ def test_a_customer_cannot_cancel_a_packed_parcel(site):
 def test_a_pickup_order_shows_its_store_and_gets_no_return_label(site):
     visitor = site.submit("A-1", service="pick-up", language="de-AT")
     site.do(c.MarkReadyForPickup("A-1", parcel=1))
-    assert "Abholbereit <b>Tea</b> x 3 Filiale: MAIN" in visitor.get()
+    assert "Abholbereit <b>Tea</b> x 3 € 15,00 Filiale: MAIN" in visitor.get()
     site.do(c.MarkCollected("A-1", parcel=1))
     assert "Hidden Lane" not in visitor.unlock()
     assert "Rücksendung 1" in visitor.post("return", line_1=1, reason="other")

@@ -2,12 +2,15 @@
 
 import re
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 
 import pytest
 
+from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer
+from orderwright.domain.order.prices import PricedItem
+from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
@@ -41,9 +44,39 @@ def problems(directory: Path) -> list[str]:
 
 def test_builtin_templates_are_valid_and_have_html_versions() -> None:
     assert not check_templates(None)
-    assert all(
-        render(name, facts[0], language=tag).html for name, facts in EMAIL_SAMPLES.items() for tag in ("en", "de")
-    )
+    for name, samples in EMAIL_SAMPLES.items():
+        assert all(render(name, samples[-1], language=tag).html for tag in ("en", "de"))
+
+
+def test_every_builtin_email_has_the_name_the_items_and_one_button_and_keeps_markup_as_text() -> None:
+    renderer = EmailRenderer(template_files(None), shop="", brand=Brand(name="Tea <&> Co.", color="#ffe066"))
+    item = PricedItem(line=1, sku="TEA-1", name='<b>"茶"</b>\n\u202eชา', quantity=2, price=1990)
+    details = EmailDetails(items=(item,), currency="EUR")
+    for (name, samples), (language, price) in product(EMAIL_SAMPLES.items(), (("en", "€19.90"), ("de", "19,90\xa0€"))):
+        for sample in samples:
+            facts = {**sample, "language": language, "status_url": "https://orders.shop.example/1"}
+            email = renderer.render(name, facts, order="<i>1", to="<u>Ada", details=details)
+            html = email.html or ""
+            assert f'- 2 \N{MULTIPLICATION SIGN} <b>"茶"</b> ชา: {price}\n' in email.text
+            assert email.text.endswith("https://orders.shop.example/1\n\nTea <&> Co.\n")
+            assert all(text in html for text in ("&lt;b&gt;&#34;茶&#34;&lt;/b&gt; ชา", price, "Tea &lt;&amp;&gt; Co."))
+            assert not re.search("<[biu]>|<img|TEA-1|&amp;(lt|amp);", html)
+            assert (html.count('bgcolor="#ffe066"'), html.count("color:#000;")) == (1, 1)
+
+
+def test_a_long_order_lists_the_first_items_and_counts_the_rest() -> None:
+    items = tuple(PricedItem(line=n, sku=f"SKU-{n}", name="", quantity=1, price=100) for n in range(1, 104))
+    email = render("parcel_shipped", {"tracking": ""}, details=EmailDetails(items=items, currency="EUR"))
+    assert "SKU-100: €1.00\n- and 3 more\n" in email.text
+    assert "and 3 more" in (email.html or "")
+
+
+def test_a_custom_template_can_show_names_and_prices(write_template: Write, tmp_path: Path) -> None:
+    loop = "{% for item in items %}{{ item.quantity }} {{ item.name }} {{ item.price }}{% endfor %}"
+    write_template("en/parcel_shipped.txt", f"Subject: Shipped\n\n{loop}")
+    details = EmailDetails(items=(PricedItem(line=1, sku="A", name="Cup", quantity=2, price=500),), currency="EUR")
+    assert not problems(tmp_path)
+    assert render("parcel_shipped", {"tracking": ""}, directory=tmp_path, details=details).text == "2 Cup €5.00\n"
 
 
 @pytest.mark.parametrize(
@@ -98,9 +131,10 @@ def test_tracking_link_defaults_to_the_carrier_page() -> None:
     assert "https://www.ups.com/track?tracknum=1Z999" in email.text
 
 
-def test_cancelled_lines_handle_commas_and_markup_in_skus() -> None:
+def test_cancelled_lines_handle_commas_and_markup_in_skus(write_template: Write, tmp_path: Path) -> None:
+    write_template("_layout.html", "{% block letter %}{% endblock %}")
     facts = {"reason": "inventory", "lines": "2 x tea, green, 1 x <b>, and 3 more"}
-    email = render("lines_cancelled", facts, language="de")
+    email = render("lines_cancelled", facts, directory=tmp_path, language="de")
     assert "- 2 x tea, green\n- 1 x <b>\n- und 3 weitere\n" in email.text
     assert "<bdi>1 x &lt;b&gt;</bdi>" in (email.html or "")
 

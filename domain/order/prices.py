@@ -1,0 +1,72 @@
+"""The prices that a customer sees in emails and on the order's page.
+
+A price includes the line's tax and discount and its share of the order's, so it is the amount that a capture charges.
+"""
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from orderwright.domain.bundles import as_ordered
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.events import Fee, OrderPlaced
+from orderwright.domain.values import Units, by_line, subtract_units
+
+
+class PricedItem(Struct, frozen=True, kw_only=True):
+    """Units of one line, and the price of all of them in minor units. `sku` is decoded, and `name` may be empty."""
+
+    line: int
+    sku: str
+    name: str
+    quantity: int
+    price: int
+
+
+class Totals(Struct, frozen=True, kw_only=True):
+    """The amounts of an order in minor units: `goods - cancelled + shipping + fees = total`."""
+
+    goods: int
+    cancelled: int
+    shipping: int
+    fees: tuple[Fee, ...]
+    total: int
+    has_tax_or_discount: bool
+
+
+def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Units] = ()) -> tuple[PricedItem, ...]:
+    """Price the units, with complete bundles instead of their components.
+
+    Three units for 10.00 cost 3.33, 3.33 and 3.34, so a price depends on the units that come first (`after`).
+    """
+    lines = placed.lines_by_number()
+    earlier = by_line(as_ordered(placed.bundles, after))
+    items = []
+    for item in as_ordered(placed.bundles, units):
+        line = lines[item.line]
+        start = line.amount * earlier[item.line] // line.quantity
+        end = line.amount * (earlier[item.line] + item.quantity) // line.quantity
+        sku = decode_id(item.sku)
+        items.append(PricedItem(line=item.line, sku=sku, name=line.name, quantity=item.quantity, price=end - start))
+    return tuple(items)
+
+
+def kept_units(placed: OrderPlaced, cancelled: Sequence[Units] = ()) -> tuple[Units, ...]:
+    """Return the order's units without the cancelled ones."""
+    ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
+    return subtract_units(ordered, cancelled)
+
+
+def totals(placed: OrderPlaced, cancelled: Sequence[Units] = ()) -> Totals:
+    """Return what the order costs. `placed.total` excludes the units that edits removed, but not other cancelled ones."""
+    charges = placed.shipping.amount + sum(fee.amount for fee in placed.fees)
+    goods = placed.total.amount - charges
+    kept = sum(item.price for item in priced_items(placed, kept_units(placed, cancelled)))
+    return Totals(
+        goods=goods,
+        cancelled=goods - kept,
+        shipping=placed.shipping.amount,
+        fees=placed.fees,
+        total=kept + charges,
+        has_tax_or_discount=any(line.tax or line.discount or line.share for line in placed.lines),
+    )

@@ -1,0 +1,107 @@
+"""The names, prices and logo in the built-in emails, from the order to a real SMTP server."""
+
+from contextlib import closing
+
+import pytest
+
+from orderwright import commands as c
+from tests.kit.emails import html_of, mail_server_of, text_of
+from tests.kit.shop.bundles import SET
+from tests.kit.shop.shop import Shop
+
+CUPS = {"sku": "cup", "name": "Blue cup", "quantity": 3, "amount": 1000}
+LID = {"sku": "lid", "name": "Lid", "quantity": 1, "amount": 500}
+EMAIL = "customer@example.com"
+
+
+@pytest.fixture
+def shop():
+    with closing(Shop.with_promises(letters=("placed", "delayed"))) as shop:
+        shop.fill(cup=10, pot=5)
+        yield shop
+
+
+@pytest.fixture
+def inbox(shop):
+    with mail_server_of(shop) as server:
+        yield server.messages
+
+
+def texts(inbox, subject):
+    return [text_of(email) for email in inbox if subject in email["Subject"]]
+
+
+def test_prices_include_tax_and_discount_and_add_up_to_the_total(shop, inbox):
+    fees = [{"name": "Gift wrap", "amount": 200}]
+    shop.order(CUPS, SET, email=EMAIL, fees=fees, tax=1026, discount=600, total=7016)
+    shop.ship()
+    placed, shipped = map(text_of, inbox)
+    items = "- 3 x Blue cup: €10.71\n- 1 x Tea set: €53.55\n\n"
+    assert f"{items}Shipping: €3.90\nGift wrap: €2.00\nTotal: €70.16\nPrices include any tax and discounts." in placed
+    assert f"We have shipped these items:\n\n{items}Tracking number" in shipped
+    assert shop.amounts("captures") == [7016]
+
+
+def test_each_shipping_email_lists_its_own_parcel_at_the_price_that_was_captured(shop, inbox):
+    shop.fill(lid=2)
+    shop.order(LID | {"quantity": 3, "amount": 1000}, email=EMAIL)
+    shop.ship()
+    shop.fill(lid=1)
+    shop.ship()
+    first, second = texts(inbox, "on its way")
+    assert ("- 2 x Lid: €6.66\n" in first, "- 1 x Lid: €3.34\n" in second) == (True, True)
+    assert shop.amounts("captures") == [666 + 390, 334]
+
+
+def test_a_swap_shows_the_same_price_twice_and_cancelled_units_do_not_ship(shop, inbox):
+    shop.order(CUPS, email=EMAIL)
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", name="Teapot", quantity=1)], notify=True))
+    shop.do(c.CancelOrder("o1", lines={1: 1}))
+    shop.ship()
+    assert "Removed:\n- 1 x Blue cup: €3.34\n\nAdded:\n- 1 x Teapot: €3.34\n" in texts(inbox, "changed")[0]
+    assert "items:\n\n- 1 x Blue cup: €3.33\n\n" in texts(inbox, "cancelled")[0]
+    assert "items:\n\n- 1 x Blue cup: €3.33\n- 1 x Teapot: €3.34\n\n" in texts(inbox, "on its way")[0]
+
+
+def test_a_partial_refund_names_its_items_and_only_the_refunded_amount(shop, inbox):
+    shop.order(SET, email=EMAIL)
+    shop.ship()
+    shop.take_back("o1", {2: 1}, fee=500)
+    assert "We have refunded €25.00 for these items:\n\n- 1 x Teapot\n\n" in texts(inbox, "refund")[0]
+
+
+def test_a_line_without_a_name_gets_that_of_its_product(shop):
+    with mail_server_of(shop, lambda _skus: {"cup": "White cup"}) as server:
+        shop.order(CUPS, {"sku": "cup", "quantity": 1, "amount": 400}, email=EMAIL)
+    assert "- 3 x Blue cup: €10.00\n- 1 x White cup: €4.00\n" in text_of(server.messages[0])
+
+
+def test_the_shipping_email_of_a_gift_or_a_free_replacement_has_no_prices(shop, inbox):
+    shop.order(CUPS, email=EMAIL, order_id="gift", gift_message="Happy birthday")
+    shop.ship("gift")
+    shop.order(CUPS, email=EMAIL)
+    shop.ship()
+    shop.take_back("o1", None, "replace")
+    shop.ship("o1-R1")
+    gift, _, replacement = texts(inbox, "on its way")
+    assert "- 3 x Blue cup\n" in gift
+    assert "- 3 x Blue cup\n" in replacement
+    assert "Total: €13.90" in texts(inbox, "Your order gift")[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "size", "is_shown"),
+    [("logo.png", 100, True), ("logo.png", 200_001, False), ("logo.svg", 100, False), ("missing.png", 0, False)],
+)
+def test_an_email_embeds_the_logo_only_if_mail_clients_can_show_it(shop, tmp_path, name, size, is_shown):
+    if size:
+        (tmp_path / name).write_bytes(b"x" * size)
+    brand = {"customer_logo": tmp_path / name, "customer_shop_name": "Linden", "customer_color": "#0f766e"}
+    with mail_server_of(shop, **brand) as server:
+        shop.order(CUPS, email=EMAIL)
+    [email] = server.messages
+    html = html_of(email)
+    images = [part for part in email.walk() if part.get_content_maintype() == "image"]
+    assert [f'src="cid:{image["Content-ID"].strip("<>")}"' in html for image in images] == [True] * is_shown
+    assert ("<img" in html, "Linden" in html, "#0f766e" in html) == (is_shown, True, True)
+    assert not list(email.iter_attachments())
