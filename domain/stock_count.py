@@ -61,6 +61,18 @@ def is_large_loss(lost: int, recorded: int) -> bool:
     return lost > LARGE_LOSS and 2 * lost > recorded
 
 
+def has_doubtful_write_off(events: Iterable[StockEvent], since: datetime) -> bool:
+    """Return whether a write-off since then may have missed packed units. A later count that includes them settles it."""
+    write_offs = []
+    for event in events:
+        if isinstance(event, StockAdjusted) and event.quantity < 0 and event.at >= since:
+            write_offs.append(event.at)
+        elif isinstance(event, StockCounted) and event.packed_included:
+            # The count's own difference is booked when it is entered, at `event.at`.
+            write_offs = [at for at in write_offs if event.counted_at < at < event.at]
+    return bool(write_offs)
+
+
 def compare(counted: int, at: datetime, on_hand: int, recent: Iterable[tuple[StockEvent, datetime]]) -> Comparison:
     """Compare the units counted at `at`. `recent` has at least the events since then, each with its time of recording.
 

@@ -13,6 +13,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.core.context import Changes, on_payment
 from orderwright.domain.process.payments.money_owed import money_owed
+from orderwright.domain.process.shipping.goods_checks import awaits_packer, open_checks
 from orderwright.domain.process.stock.attention import possible_unknown_skus
 
 
@@ -40,13 +41,12 @@ class DismissItem(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
             return ()
-        # `order_items` has no items for unknown SKUs, because they depend on the stock.
-        unknown_skus = [item for item in possible_unknown_skus(view).values() if item.key == self.item]
-        item = _find(unknown_skus or order_items(view), self.item, "open item with the key")
-        if not item.dismissible:
-            raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
+        if self.item not in _unlisted_keys(view):
+            item = _find(order_items(view), self.item, "open item with the key")
+            if not item.dismissible:
+                raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
         note = context.encrypt(view, self.note)
-        event = AttentionDismissed(item=item.key, by=context.actor, note=note, at=context.now)
+        event = AttentionDismissed(item=self.item, by=context.actor, note=note, at=context.now)
         return ((process_stream(view.order_id), (event,)),)
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
@@ -93,6 +93,14 @@ class SettleMoneyOwed(OrderCommand):
 
     def _owed(self, view: OrderView) -> Item:
         return _find(money_owed(view), self.item, "amount owed with the key")
+
+
+def _unlisted_keys(view: OrderView) -> set[str]:
+    """Return what `order_items` omits: unknown SKUs, which depend on the stock, and checks that await the packer."""
+    keys = {item.key for item in possible_unknown_skus(view).values()}
+    for number in view.fulfillments:
+        keys |= {check.key for check in open_checks(view, number) if awaits_packer(view, check)}
+    return keys
 
 
 def _find(items: Sequence[Item], key: str, noun: str) -> Item:

@@ -4,6 +4,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
 from msgspec.structs import replace
@@ -19,6 +20,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, Context, after
+from orderwright.domain.stock import BookingEvent
 from orderwright.domain.values import Units
 
 T = TypeVar("T")
@@ -40,6 +42,8 @@ class CommandContext(Context, frozen=True, kw_only=True):
     """Looks up the names of encoded SKUs, for new lines that have none."""
     history: Sequence[RecordedEvent] = ()
     """The order's events, for comparing a repeated request with details that the order's state does not keep."""
+    bookings: Sequence[tuple[str, int, BookingEvent]] = ()
+    """The stream, version and event of each stock booking that `OrderCommand.bookings_since` asked for."""
 
     def recorded(self, kind: type[T]) -> list[T]:
         """Return the order's stored events of one type, oldest first."""
@@ -113,6 +117,10 @@ class OrderCommand(ABC):
     def stock_streams(self, _view: OrderView, /) -> set[str]:
         """Return the stock streams that `decide` needs locked."""
         return set()
+
+    def bookings_since(self, _view: OrderView, /) -> Mapping[str, datetime]:
+        """Return the stock streams whose recent bookings `decide` reads, each with the earliest time that matters."""
+        return {}
 
     def linked_orders(self, _view: OrderView, /) -> set[str]:
         """Return the IDs of other orders that `decide` reads, changes or creates in the same transaction."""

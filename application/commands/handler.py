@@ -107,6 +107,7 @@ class CommandHandler:
         # A repeated request must name the same orders as the first one, so it gets the order as it was then.
         if named := sorted(command.linked_orders(earlier.before if earlier else view)):
             linked |= {other.order_id: other for other in read_views(self.store, named)}
+        since = {} if earlier else command.bookings_since(view)
         context = CommandContext(
             now=self.now(),
             policy=self.policy,
@@ -119,6 +120,7 @@ class CommandHandler:
             recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
             product_names=self.product_names,
             history=history,
+            bookings=self.store.stock.bookings(self.store.stock.versions_before(since)) if since else (),
         )
         if earlier:
             return _repeated_result(command, key, earlier, view, context)

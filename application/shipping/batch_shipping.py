@@ -18,6 +18,7 @@ from orderwright.application.commands.result import CommandResult, Effect, Statu
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.shipping.commands import ShipParcel
+from orderwright.application.shipping.packing import Question, ShipCheckedParcel, question_for_packer
 from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
@@ -27,11 +28,12 @@ from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
+from orderwright.domain.process.shipping.goods_checks import may_have_box
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money
 
 MAX_SHIPMENTS = 10_000
-_REPORT_UNITS = "if it has already left, report each line that was in the box: {} --line LINE:QUANTITY"
+_REPORT_UNITS = "if it has already left, report each line that was in the box; to do so, run: {} --line LINE:QUANTITY"
 _CHANGED = "its contents, address, label or amount changed since the preview; check the parcel and ship it again"
 _ROUNDED = re.compile(r"[0-9]{15}0{3,}")  # spreadsheets keep 15 significant digits
 _TOTALS = {
@@ -70,6 +72,7 @@ class PlannedShipment:
     skipped: str = ""
     result: CommandResult = CommandResult(status=Status.NO_CHANGE)  # noqa: RUF009 - immutable
     contents: str = ""
+    question: Question | None = None
 
     @property
     def location(self) -> str:
@@ -78,16 +81,21 @@ class PlannedShipment:
     @property
     def digest(self) -> str:
         """A hash of what the preview shows. It is empty if the parcel will not ship."""
-        return _hash(self.contents, self.result.effect) if self.result.applied else ""
+        return _hash(self.contents, self.result.effect, self.question) if self.result.applied else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BatchShipper:
-    """Ships one batch. Each parcel has its own transaction, so repeating an interrupted batch ships the rest."""
+    """Ships one batch. Each parcel has its own transaction, so repeating an interrupted batch ships the rest.
+
+    With `asks_packer`, a changed parcel is planned with a `question` instead of being skipped. The caller must then
+    pass its `digest` as `previewed` only if the packer has confirmed it.
+    """
 
     handler: CommandHandler
     actor: str
     key: str = ""
+    asks_packer: bool = False
 
     def plan(self, shipments: Sequence[Shipment]) -> list[PlannedShipment]:
         """Decide what happens to each shipment, without changing anything."""
@@ -154,7 +162,9 @@ class BatchShipper:
         """Return the plan with its expected result, and the order after the shipment."""
         shipment = plan.shipment
         number = shipment.parcel or 0
-        command = _command(plan)
+        require_parcel(view, number)
+        question = question_for_packer(view, number) if self.asks_packer else None
+        command = _command(replace(plan, question=question))
         if not _must_ship(view, number, command):
             notice = "" if plan.result.status is Status.DUPLICATE else "it has already shipped"
             return replace(plan, result=replace(plan.result, notice=notice)), view
@@ -162,7 +172,9 @@ class BatchShipper:
         change = Transition.of(view, on_fulfillment(view, number, report))
         events = tuple(type(event).__name__ for _, event in change.events)
         result = CommandResult(status=Status.APPLIED, effect=command.effect(change), events=events)
-        plan = PlannedShipment(shipment, result=result, contents=_contents(view, number))
+        plan = PlannedShipment(shipment, result=result, contents=_contents(view, number), question=question)
+        if question and shipment.previewed == "":
+            raise CommandRefused("it has changed, and nobody confirmed its contents; select it again")
         if shipment.previewed not in {None, plan.digest}:
             raise CommandRefused(_CHANGED if shipment.previewed else "the preview skipped it; select it again")
         return plan, change.after
@@ -183,7 +195,7 @@ def describe_totals(effects: Iterable[Effect]) -> list[str]:
 
 
 @dataclass(frozen=True, kw_only=True)
-class _ShipPlannedParcel(ShipParcel):
+class _ShipPlannedParcel(ShipCheckedParcel):
     """Repeats the plan's checks in the transaction, so that a concurrent hold, cancellation or edit stops it."""
 
     contents: str
@@ -200,11 +212,16 @@ class _ShipPlannedParcel(ShipParcel):
 def _command(plan: PlannedShipment) -> _ShipPlannedParcel:
     item = plan.shipment
     return _ShipPlannedParcel(
-        item.order_id, parcel=item.parcel, tracking=item.tracking or "", carrier=item.carrier, contents=plan.contents
+        item.order_id,
+        parcel=item.parcel,
+        tracking=item.tracking or "",
+        carrier=item.carrier,
+        contents=plan.contents,
+        answered=plan.question.revision if plan.question else "",
     )
 
 
-def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
+def _must_ship(view: OrderView, number: int, command: ShipCheckedParcel) -> bool:
     """Return False if the parcel has already shipped as reported. Raise `CommandRefused` if a batch must skip it."""
     parcel = require_parcel(view, number)
     single = _single_command(number, command)
@@ -220,6 +237,8 @@ def _must_ship(view: OrderView, number: int, command: ShipParcel) -> bool:
         raise CommandRefused(f"it is a store pickup; when it is packed, run: {ready}")
     if not reason and not parcel.picking:
         reason = "it is not on the pick list"
+    if not reason and command.answered:
+        return True
     if not reason and parcel.needs_repacking():
         reason = "its contents or its label changed after it was packed"
     change = "" if reason else change_to_check(view, number)
@@ -249,16 +268,21 @@ def _only_parcel(view: OrderView, command: ShipParcel) -> int:
     if len(parcels) == 1:
         return next(iter(parcels))
     # Staff may have packed a parcel before it was cancelled, so the report could also mean that one.
-    candidates = [n for n, parcel in parcels.items() if not parcel.stood_down or parcel.picks or parcel.tracking]
+    candidates = [
+        n for n, parcel in parcels.items() if not parcel.stood_down or parcel.has_left() or may_have_box(view, n)
+    ]
+    if not candidates:
+        raise CommandRefused("all parcels of the order were cancelled")
     if len(candidates) == 1:
         return candidates[0]
     states = []
-    for number, parcel in parcels.items():
-        state = "cancelled" if parcel.stood_down else "unshipped"
-        states.append(f"{number} {'shipped' if parcel.has_left() else state}")
+    for number in candidates:
+        state = "was cancelled but may have been packed" if parcels[number].stood_down else "is waiting to ship"
+        states.append(f"parcel {number} {'has shipped' if parcels[number].has_left() else state}")
     single = _single_command("NUMBER", command)
     raise CommandRefused(
-        f"the order has several parcels ({', '.join(states)}); name one in a file's parcel column, or run: {single}"
+        f"it is unclear which parcel you mean, because {' and '.join(states)}; enter its number in a file's parcel "
+        f"column, or run: {single}"
     )
 
 

@@ -1,25 +1,61 @@
-"""Commands that record what staff have put into a parcel's box."""
+"""Commands that record what staff have put into a parcel's box.
 
+A parcel can change after staff could have picked it. Whoever ships it then answers a `Question`, which is recorded like
+a scan of the box. If the parcel leaves without the answer, the needs-attention list asks instead.
+"""
+
+from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
 
 from orderwright.application.commands.command import CommandContext, Transition, as_units, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, checked_lines
-from orderwright.application.shipping.commands import ShipParcel, WarehouseReport
-from orderwright.application.shipping.pick_list import reason_not_to_ship
+from orderwright.application.shipping.commands import MarkCollected, MarkReadyForPickup, ShipParcel, WarehouseReport
+from orderwright.application.shipping.pick_list import change_to_check, reason_not_to_ship
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
-from orderwright.domain.process.core.context import Changes, on_fulfillment
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, open_requests, questioned_units
+from orderwright.domain.process.core.context import Changes, after, on_fulfillment, request_check, warehouse_of
 from orderwright.domain.process.shipping.departures import require_parcel
-from orderwright.domain.process.shipping.goods_checks import is_packed
-from orderwright.domain.values import by_line, subtract_units
+from orderwright.domain.process.shipping.goods_checks import is_packed, replaced_parcels
+from orderwright.domain.stock_count import has_doubtful_write_off
+from orderwright.domain.streams import stock_stream
+from orderwright.domain.values import Units, by_line, subtract_units
+
+
+class Question(NamedTuple):
+    """What the packer confirms: that the box has exactly `contents`, and that the `replaced` parcels have no box.
+
+    `change` says how to correct the box, and is empty if only the `replaced` parcels are in doubt.
+    """
+
+    revision: str
+    change: str
+    contents: str
+    replaced: Mapping[int, str]
+
+    def texts(self) -> list[str]:
+        return [self.change, self.contents, *self.replaced.values()]
 
 
 @dataclass(frozen=True, kw_only=True)
-class PackParcel(WarehouseReport):
+class _BoxReport(WarehouseReport):
+    """Base class of the commands that record the contents of a box."""
+
+    def bookings_since(self, view: OrderView) -> dict[str, datetime]:
+        times: dict[str, datetime] = {}
+        for number in view.fulfillments:
+            for stream, _, at in _removals(view, number):
+                times[stream] = min(at, times.get(stream, at))
+        return times
+
+
+@dataclass(frozen=True, kw_only=True)
+class PackParcel(_BoxReport):
     """Record that a parcel on the pick list is packed, so that stock counts and order changes take it into account.
 
     The command is refused unless `lines` are exactly the parcel's current contents and the parcel may ship. Pack a
@@ -57,7 +93,7 @@ class PackParcel(WarehouseReport):
                 f"parcel {number} must contain exactly {format_units(parcel.units)}, but {problem}", field="lines"
             )
         packed = ParcelPacked(units=parcel.units, by=context.actor, at=context.now)
-        return () if is_packed(view, number) else on_fulfillment(view, number, Record(event=packed))
+        return () if is_packed(view, number) else _record_box(view, number, packed, context)
 
     def effect(self, change: Transition) -> Effect:
         units = by_line(change.find(ParcelPacked)[0].units)
@@ -69,7 +105,7 @@ class PackParcel(WarehouseReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class UnpackParcel(WarehouseReport):
+class UnpackParcel(_BoxReport):
     """Record that a parcel's box is empty and its units are back on the shelf. This undoes `PackParcel`.
 
     Args:
@@ -88,7 +124,7 @@ class UnpackParcel(WarehouseReport):
         if require_parcel(view, number).has_left():
             raise CommandRefused(f"parcel {number} has already left, so it cannot be unpacked")
         unpacked = ParcelUnpacked(by=context.actor, at=context.now)
-        return on_fulfillment(view, number, Record(event=unpacked)) if can_unpack(view, number) else ()
+        return _record_box(view, number, unpacked, context) if can_unpack(view, number) else ()
 
     def effect(self, change: Transition) -> Effect:
         view = change.before
@@ -100,7 +136,36 @@ class UnpackParcel(WarehouseReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class ShipPackedParcel(ShipParcel):
+class _CheckedReport(_BoxReport):
+    """Records the packer's answer before the report that a subclass inherits from its other base class.
+
+    `answered` is the revision of the `Question` that the packer confirmed, or empty.
+    """
+
+    answered: str = ""
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        changes = _record_answer(view, self._number(view), self.answered, context) if self.answered else ()
+        return changes + super().decide(after(view, changes), context)  # type: ignore[safe-super]
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShipCheckedParcel(_CheckedReport, ShipParcel):
+    """`ShipParcel` with the packer's answer."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MarkCheckedReady(_CheckedReport, MarkReadyForPickup):
+    """`MarkReadyForPickup` with the packer's answer."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MarkCheckedCollected(_CheckedReport, MarkCollected):
+    """`MarkCollected` with the packer's answer."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShipPackedParcel(ShipCheckedParcel):
     """Ship a parcel that the packer still holds. Unlike a report of a past shipment, this can be refused.
 
     `revision` is the `parcel_revision` that the packer saw.
@@ -111,6 +176,17 @@ class ShipPackedParcel(ShipParcel):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         require_unchanged(view, self._number(view), self.revision)
         return super().decide(view, context)
+
+
+def question_for_packer(view: OrderView, number: int) -> Question | None:
+    """Return what to ask whoever ships the parcel now. Nobody is asked about a parcel that must not leave."""
+    if reason_not_to_pack(view, number):
+        return None
+    change = change_to_check(view, number)
+    replaced = {other: format_units(view.fulfillments[other].last_units) for other in replaced_parcels(view, number)}
+    if not (change or replaced):
+        return None
+    return Question(_question_revision(view, number), change, format_units(view.fulfillments[number].units), replaced)
 
 
 def reason_not_to_pack(view: OrderView, number: int) -> str:
@@ -143,3 +219,45 @@ def require_unchanged(view: OrderView, number: int, revision: str) -> None:
         raise CommandRefused("the parcel's label, address or contents have changed; do not use the earlier label")
     if not is_packed(view, number):
         raise CommandRefused("the parcel is not packed with its current contents")
+
+
+def _question_revision(view: OrderView, number: int) -> str:
+    """Extend `parcel_revision`, so that it also changes with a swap back to the same contents, or in another parcel."""
+    changes = sum(check.cause in CONTENT_CAUSES for parcel in view.fulfillments.values() for check in parcel.checks)
+    return f"{parcel_revision(view, number)}/{changes}"
+
+
+def _record_answer(view: OrderView, number: int, revision: str, context: CommandContext) -> Changes:
+    """Record the box as packed and the replaced parcels as unpacked, unless the packer saw another revision."""
+    parcel = require_parcel(view, number)
+    if reason := reason_not_to_pack(view, number):
+        raise CommandRefused(reason)
+    if revision != _question_revision(view, number):
+        raise CommandRefused("the order has changed again; check the parcel once more", field="contents")
+    changes: Changes = ()
+    if change_to_check(view, number):
+        changes += _record_box(
+            view, number, ParcelPacked(units=parcel.units, by=context.actor, at=context.now), context
+        )
+    for other in replaced_parcels(view, number):
+        changes += _record_box(view, other, ParcelUnpacked(by=context.actor, at=context.now), context)
+    return changes
+
+
+def _record_box(view: OrderView, number: int, event: ParcelPacked | ParcelUnpacked, context: CommandContext) -> Changes:
+    """Record the box, which ends its removals. If their units were written off meanwhile, ask for a stock check."""
+    missed = []
+    for stream, units, at in _removals(view, number):
+        if has_doubtful_write_off([booking for name, _, booking in context.bookings if name == stream], at):
+            missed.append(units)
+    return request_check(view, number, "count", missed, context) + on_fulfillment(view, number, Record(event=event))
+
+
+def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]:
+    """Return the removed units that a count cannot know to be in the box, each with its stock stream and time."""
+    parcel = view.fulfillments[number]
+    removals = []
+    for _, request in open_requests(view, number):
+        if request.cause == "removal" and not parcel.packed:
+            removals += [(stock_stream(warehouse_of(parcel), units.sku), units, request.at) for units in request.units]
+    return removals

@@ -224,7 +224,8 @@ class ShopOrders:
             return self._not_imported(row, order, problem=_LEFT_OPEN if is_all_refunded else "", why="nothing to ship")
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
-            problem = "is open, but older than the start date. Ship it by hand, or import it with `shops sync --since`"
+            problem = "is open, but older than the start date. Ship it by hand, or have an administrator import it"
+            problem += " (`shops sync --since`)"
             return self._not_imported(row, order, problem=problem if is_recent else "", why="older than the start date")
         if order.status != "open" and not is_missed:
             problem = f"is {order.reason}" if order.needs_attention else ""

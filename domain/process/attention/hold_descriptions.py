@@ -130,7 +130,7 @@ def _lack_of_warehouse(view: OrderView) -> str:
         for warehouse, sku in dict.fromkeys(view.order.excluded)
     ]
     if not causes:
-        return "the order has a SKU that is in the `skus` of no warehouse that may ship it"
+        return "the order has a SKU that no warehouse may supply for it (`skus`)"
     return f"{', '.join(causes)}, and no other warehouse has the goods"
 
 
@@ -196,7 +196,10 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
     if view.order.to_plan():
-        if_left += " If no parcel has them, first repeat their stock deliveries and run `orderwright recover` again."
+        if_left += (
+            " If no parcel has them, first repeat their stock deliveries and have an administrator repeat the recovery "
+            "(`orderwright recover`)."
+        )
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a sign of a lost cancellation
         advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
         return advice, (*reports, cancel, release)

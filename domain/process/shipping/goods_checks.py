@@ -26,14 +26,12 @@ from orderwright.domain.values import Units, add_units, by_line, common_units, s
 class Check(NamedTuple):
     """An open check. `key` is its key on the needs-attention list.
 
-    One check can stand for several removals and additions. `request` then has all removed units, if any, and `added`
-    the units that were added besides.
+    One check can stand for several removals and additions. `request` then has all removed units, or else all added ones.
     """
 
     key: str
     parcel: int
     request: CheckRequested
-    added: tuple[Units, ...] = ()
 
 
 def open_checks(view: OrderView, number: int) -> Iterator[Check]:
@@ -54,12 +52,10 @@ def open_checks(view: OrderView, number: int) -> Iterator[Check]:
         return
     key = check_key(number, min(changes), max(changes))
     latest = changes[max(changes)]
-    removed = total_units(changes.values(), "removal")
-    added = total_units(changes.values(), "addition")
-    if removed:
-        yield Check(key, number, replace(latest, cause="removal", units=removed), added)
+    if removed := total_units(changes.values(), "removal"):
+        yield Check(key, number, replace(latest, cause="removal", units=removed))
     else:
-        yield Check(key, number, replace(latest, cause="addition", units=added))
+        yield Check(key, number, replace(latest, cause="addition", units=total_units(changes.values(), "addition")))
 
 
 def is_packed(view: OrderView, number: int) -> bool:
@@ -103,9 +99,48 @@ def left_with_unknown_contents(view: OrderView) -> list[int]:
 
 
 def is_relevant(view: OrderView, check: Check) -> bool:
-    """Return whether a person must act. A delay matters only while the order waits for the units."""
+    """Return whether to list the check. A delay matters only while the order waits for the units."""
+    if awaits_packer(view, check):
+        return False
     lines = {units.line for units in check.request.units}
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
+
+
+def awaits_packer(view: OrderView, check: Check) -> bool:
+    """Return whether the packer can still answer a planned change of the contents, so that nobody else has to.
+
+    The packer of the order's next parcel answers for a cancelled one. That is too late once a parcel has left without
+    the answer, or nothing is left to ship.
+    """
+    parcel = view.fulfillments[check.parcel]
+    if check.request.cause not in CHANGE_CAUSES or parcel.has_left():
+        return False
+    if not parcel.stood_down:
+        return True
+    has_shipped = any(other.has_left() and warehouse_of(other) for other in view.fulfillments.values())
+    return view.has_unshipped_goods() and not has_shipped
+
+
+def replaced_parcels(view: OrderView, number: int) -> list[int]:
+    """Return the cancelled parcels that the packer of this one answers for.
+
+    A parcel that is recorded as packed, or that lost units to a write-off, has an item of its own.
+    """
+    warehouse = warehouse_of(view.fulfillments[number])
+    numbers = []
+    for other, parcel in view.fulfillments.items():
+        is_cancelled_here = parcel.stood_down and not parcel.has_left() and warehouse_of(parcel) == warehouse
+        has_own_item = parcel.packed or questioned_units(view, other, "shortage")
+        if is_cancelled_here and not has_own_item and questioned_units(view, other, "removal"):
+            numbers.append(other)
+    return numbers
+
+
+def may_have_box(view: OrderView, number: int) -> bool:
+    """Return whether staff may have packed a cancelled parcel, and have not answered for all of its units since."""
+    parcel = view.fulfillments[number]
+    not_asked = subtract_units(parcel.removed, total_units(parcel.checks, "removal"))
+    return parcel.may_be_packed() and bool(parcel.packed or not_asked or questioned_units(view, number, "removal"))
 
 
 def unbilled_key(view: OrderView, number: int) -> str:
@@ -135,7 +170,7 @@ def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
     return _claimable(view, number, omitted)
 
 
-def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: C901, PLR0911 - one case per cause
+def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]]:  # noqa: PLR0911 - one case per cause
     """Return the problem, the next step in words, and its actions."""
     number = check.parcel
     parcel = view.fulfillments[number]
@@ -145,7 +180,6 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
     report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
     report_if_left = replace(report, when=Condition.PARCEL_LEFT)
     counts = _correct_stock(ActionName.COUNT_STOCK, warehouse, check.request.units)
-    label = " Use only its newest label." if parcel.labels > 1 else ""
     match check.request.cause:
         case "shortage" | "removal" if parcel.has_left():
             return (
@@ -155,16 +189,10 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             )
         case "shortage":
             return _shortage(number, units, parcel), _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
-        case "removal" if check.added:
-            problem = (
-                f"Parcel {number} may already be packed with {units}, which must no longer ship in it, and without "
-                f"{format_units(check.added)}, which an edit added to it"
-            )
-            return problem, _SWAP_ACTION.format(label=label), (dismiss, report_if_left, *counts)
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
-            return problem, _REMOVAL_ACTION.format(label=label), (dismiss, report_if_left, *counts)
-        case "addition" if parcel.has_left():
+            return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
+        case "addition":  # until the parcel has left, it awaits the packer
             problem = f"Parcel {number} has shipped, and may have been packed before {units} was added to it"
             if _awaits_charge(view, check):
                 return problem, _UNPAID_ADDITION_ACTION, (Action(ActionName.SHOW_ORDER, view.order_id), dismiss)
@@ -177,9 +205,6 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
                 advice = _LACKING_ACTION.format(remedy=remedy.capitalize())
                 return problem, advice, (*certain_claims, dismiss, *counts)
             return problem, _SHIPPED_ADDITION_ACTION.format(remedy=remedy), (dismiss, *claims, *counts)
-        case "addition":
-            problem = f"Parcel {number} may already be packed without {units}, which an edit added to it"
-            return problem, _ADDITION_ACTION.format(label=label), (dismiss, report_if_left)
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
@@ -260,10 +285,6 @@ def explain_repacking(view: OrderView, number: int) -> tuple[str, str, tuple[Act
 
 _IF_IT_LEFT = "If it has left, report all units in it."
 _REPACK_END = f"Use only its current label. {_IF_IT_LEFT}"
-_SWAP_ACTION = (
-    "Correct the contents, and the stock if a count missed the removed units.{label} Then dismiss this item, or scan "
-    f"the parcel on the Pack page. {_IF_IT_LEFT}"
-)
 _COUNT_ACTION = (
     "If the write-off came from a count that missed packed parcels, add back their units. Then dismiss this item."
 )
@@ -272,12 +293,8 @@ _SHORTAGE_ACTION = (
     "Otherwise, add any units that you unpack to the stock and dismiss this item."
 )
 _REMOVAL_ACTION = (
-    "Take the units out, and correct the stock if a count missed them.{label} Then dismiss this item. If they have "
+    "Take the units out, and correct the stock if a count missed them. Then dismiss this item. If they have "
     "left, report all units in the parcel."
-)
-_ADDITION_ACTION = (
-    "Put the units in.{label} Then dismiss this item. If the parcel has left without them, report the units that it "
-    "contained, so that the others ship separately."
 )
 _SHIPPED_ADDITION_ACTION = (
     "The units are recorded as shipped. If the parcel lacked them, {remedy} as lost those that are charged, "

@@ -42,7 +42,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
         actions = [dismiss_action(view, key)]
         if conflict.hold and _can_stop(view) and conflict.is_shipped:
             advice = (
-                "If the goods have left, cancel them here, and deduct them with `orderwright stock adjust` if they came "
+                "If the goods have left, cancel them here, and write them off (`orderwright stock adjust`) if they came "
                 f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)

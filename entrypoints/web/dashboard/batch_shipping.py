@@ -1,6 +1,7 @@
 """Ship the parcels selected on the pick list, after one preview.
 
 The preview's form holds each parcel with a hash of what was shown, so the server stores nothing between the requests.
+For a changed parcel, the hash is the value of a checkbox, with which the packer confirms the contents.
 """
 
 from dataclasses import replace
@@ -11,6 +12,7 @@ from orderwright.application.shipping.batch_types import check_batch_size, parse
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.pick_list import list_parameters
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
@@ -19,7 +21,7 @@ def preview(context: RequestContext) -> ViewResult:
     """Show what shipping the selected parcels would do."""
     if not (shipments := _selected(context)):
         return Redirect("Select the parcels to ship first.", "warehouse", list_parameters(context), is_warning=True)
-    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor)
+    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor, asks_packer=True)
     return _page(context, shipper.plan(shipments), is_preview=True)
 
 
@@ -27,7 +29,7 @@ def ship(context: RequestContext) -> ViewResult:
     """Ship the parcels that are still as the preview showed them, and list the others."""
     form, key = context.request.form, idempotency_key(context.request)
     shipments = [replace(s, previewed=form.get(f"digest-{s.order_id}/{s.parcel}", "")) for s in _selected(context)]
-    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor, key=key)
+    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor, key=key, asks_packer=True)
     results = []
     for plan in shipper.plan(shipments):
         try:
@@ -54,7 +56,11 @@ def _page(context: RequestContext, plans: list[PlannedShipment], *, is_preview: 
         summary += " This form was already submitted, and no parcel was shipped twice."
     elif totals:
         summary += f" Effect: {', '.join(totals)}."
+    texts = [plan.skipped for plan in plans]
+    texts += [text for plan in plans if plan.question for text in plan.question.texts()]
+    skus = {units.sku for plan in shipped for units in plan.result.effect.units}
     data = {
+        "product_names": product_names(context, texts) | context.services.runtime.queries.products.names(skus),
         "is_preview": is_preview,
         "plans": plans,
         "shipped": [(plan, describe_totals([plan.result.effect])) for plan in shipped],

@@ -9,6 +9,7 @@ from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -22,11 +23,13 @@ def index(context: RequestContext) -> Page:
     query, name = context.services.runtime.queries.attention, context.query_param("kind")
     kind, lag_s = one_of(Kind, name, "kind") if name else None, query.lag_s()
     page = query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after"))
+    items = [for_staff(item) for item in page.items]
     data = {
         "kind": kind,
         "counts": query.counts(),
-        "page": page,
+        "page": page._replace(items=items),
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
+        "product_names": product_names(context, [f"{item.problem} {item.action}" for item in items]),
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
@@ -46,7 +49,8 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
         raise CommandRefused(
             f"the selected problem with order {order_id} no longer needs attention, so nothing was changed"
         )
-    return Page(f"forms/{name}.html", {"item": item, "order_id": order_id})
+    names = product_names(context, [item.problem, item.action])
+    return Page(f"forms/{name}.html", {"item": item, "order_id": order_id, "product_names": names})
 
 
 def dismiss(context: RequestContext, order_id: str) -> ViewResult:

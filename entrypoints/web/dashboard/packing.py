@@ -15,7 +15,6 @@ from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Status
 from orderwright.application.shipping import packing
 from orderwright.application.shipping.batch_types import Selection
-from orderwright.application.shipping.commands import MarkReadyForPickup
 from orderwright.application.shipping.item_codes import matching_skus
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -25,6 +24,7 @@ from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
@@ -197,14 +197,20 @@ def _contents_changed(box: _Box) -> bool:
 
 
 def _ship(context: RequestContext, box: _Box) -> str:
+    answered = context.request.form.get("contents", "")
     if box.view.fulfillments[box.number].is_pickup():
         packing.require_unchanged(box.view, box.number, box.revision)
-        _execute(context, box, MarkReadyForPickup(box.order_id, parcel=box.number))
+        _execute(context, box, packing.MarkCheckedReady(box.order_id, parcel=box.number, answered=answered))
         return f"{box.name} is ready for pickup."
     if context.services.runtime.queries.pick_list.scan(box.tracking.strip()):
         raise CommandRefused("the tracking number is the barcode of a packing slip; correct it")
     ship = packing.ShipPackedParcel(
-        box.order_id, parcel=box.number, tracking=box.tracking, carrier=box.carrier, revision=box.revision
+        box.order_id,
+        parcel=box.number,
+        tracking=box.tracking,
+        carrier=box.carrier,
+        revision=box.revision,
+        answered=answered,
     )
     _execute(context, box, ship)
     return f"{box.name} has shipped."
@@ -221,6 +227,9 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"state": parcel, "stopped": stopped, "packed": packed, "revision": revision}
         data |= {"has_changed": revision != box.revision and bool(box.scanned or box.was_packed)}
         data |= {"can_unpack": packing.can_unpack(view, number), "refused": box.refused[-MAX_REFUSED:]}
+        question = packing.question_for_packer(view, number)
+        if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
+            data |= {"question": question, "product_names": product_names(context, question.texts())}
     return Page("pack.html", data, status)
 
 

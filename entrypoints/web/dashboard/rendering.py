@@ -12,12 +12,12 @@ from typing import Any
 from uuid import uuid4
 
 import orjson
-from jinja2 import Environment
+from jinja2 import Environment, pass_context
 from markupsafe import Markup
 
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.queries.display_formatting import format_duration
-from orderwright.entrypoints.web.dashboard import display_text, formatting
+from orderwright.entrypoints.web.dashboard import display_text, formatting, item_wording
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 
 
@@ -61,6 +61,7 @@ def environment(zone: tzinfo) -> Environment:
         "money": formatting.money,
         "day": formatting.day,
         "readable": partial(formatting.readable, zone),
+        "shop_words": pass_context(partial(item_wording.template_filter, zone=zone)),
     }
     env.globals |= {"labels": display_text, "buttons": buttons, "version": version, "new_form_id": lambda: uuid4().hex}
     return env

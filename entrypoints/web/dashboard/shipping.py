@@ -10,6 +10,12 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping import commands
 from orderwright.application.shipping.batch_types import FILE_SUFFIXES, PrintBatch, Selection
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
+from orderwright.application.shipping.packing import (
+    MarkCheckedCollected,
+    MarkCheckedReady,
+    ShipCheckedParcel,
+    question_for_packer,
+)
 from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
@@ -18,6 +24,7 @@ from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -43,20 +50,23 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 
 
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the form for a short pick, a pickup or the label details."""
+    """Show the form for a short pick or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
     return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel)})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the form for a shipment. It also offers the units that were removed from the parcel, which may have left."""
+    """Show the form for a shipment or a pickup. It also offers the removed units of the parcel, which may have left."""
     view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
     state = require_parcel(view, number)
     parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
     components = {line for bundle in parcel.bundles for line in bundle[4]}
     goods = [line for line in parcel.goods if line[0] not in components] + [bundle[:4] for bundle in parcel.bundles]
     lines = pick_list.parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
-    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines})
+    data = {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines}
+    if question := question_for_packer(view, number):
+        data |= {"question": question, "product_names": product_names(context, question.texts())}
+    return Page(f"forms/{name}.html", data)
 
 
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -68,13 +78,14 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
             "quantity field empty",
             field="lines",
         )
-    command = commands.ShipParcel(
+    command = ShipCheckedParcel(
         order_id,
         parcel=number,
         tracking=form.get("tracking", ""),
         carrier=form.get("carrier", ""),
         lines=lines(context.request) or None,
         correct="correct" in form,
+        answered="" if lines(context.request) else form.get("contents", ""),  # quantities say what left instead
     )
     if command.correct:
         entered = f"{command.carrier} {command.tracking}".strip()
@@ -83,18 +94,34 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
         return confirm_command(
             context, command, done, subject=subject, action=f"Correct the tracking data to {entered}"
         )
+    if question := _ask_packer("shipped", context, number, order_id):
+        return question
     return _confirm(context, command, "has shipped", "Ship {units}")
 
 
 def ready(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that a store pickup parcel is ready."""
-    command = commands.MarkReadyForPickup(order_id, parcel=number)
+    if question := _ask_packer("ready", context, number, order_id):
+        return question
+    command = MarkCheckedReady(order_id, parcel=number, answered=context.request.form.get("contents", ""))
     return _confirm(context, command, "is ready for pickup", "Mark {units} ready for pickup")
 
 
 def collected(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that the customer collected a parcel."""
-    return _confirm(context, commands.MarkCollected(order_id, parcel=number), "was collected", "Mark {units} collected")
+    if question := _ask_packer("collected", context, number, order_id):
+        return question
+    command = MarkCheckedCollected(order_id, parcel=number, answered=context.request.form.get("contents", ""))
+    return _confirm(context, command, "was collected", "Mark {units} collected")
+
+
+def _ask_packer(name: str, context: RequestContext, number: int, order_id: str) -> Page | None:
+    """Return the form in place of the review if the parcel has changed, and the request came without that question."""
+    form = context.request.form
+    if form.get("confirmed") != "" or "contents" in form or lines(context.request):
+        return None
+    page = shipped_form(name, context, number, order_id)
+    return Page(page.template, {**page.data, "submitted": form}) if "question" in page.data else None
 
 
 def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -227,7 +254,7 @@ ROUTES = (
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
     *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
     *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form, Role.WAREHOUSE),
-    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form, Role.WAREHOUSE),
-    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form, Role.WAREHOUSE),
+    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, shipped_form, Role.WAREHOUSE),
+    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, shipped_form, Role.WAREHOUSE),
     *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form, Role.WAREHOUSE),
 )

@@ -13,7 +13,6 @@ from orderwright.application.shipping.batch_shipping import BatchShipper, Shipme
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
 from orderwright.domain.order import editing
-from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.shipping.goods_checks import is_packed
@@ -359,7 +358,7 @@ def test_the_packer_sees_a_change_and_a_batch_waits_until_the_box_is_checked(sho
     shop.order(LAMP, CUP)
     edit(shop, swap=[c.Swap(line=1, sku="vase")])
     assert change_shown(shop) == "take out 1 x lamp and put in 1 x vase, and use only its newest label"
-    assert "Use only its newest label." in order_items(shop.view("o1"))[0].action
+    assert shop.items() == []
     assert "use only its newest label" in batch(shop)
     assert batch(shop).endswith("orderwright parcels shipped o1 --parcel 1 --line LINE:QUANTITY")
     assert batch(shop).startswith("its contents changed, so take out 1 x lamp and put in 1 x vase")

@@ -7,6 +7,7 @@ import pytest
 from orderwright import commands as c
 from orderwright.application.projections.order_problems import ROUTINE_EVENTS
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
+from orderwright.application.shipping.pick_list import change_to_check
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import ParcelPacked
 from orderwright.domain.order import ShippingPolicy
@@ -70,14 +71,11 @@ def test_a_write_off_takes_packed_units_last_and_repacking_leaves_the_stock_in_q
 def test_repeated_swaps_ask_for_one_check(shop, answer):
     swap(shop, 2, "jug")
     swap(shop, 3, "urn")
-    [problem] = problems(shop)
-    assert (
-        "may already be packed with 1 x pot, 1 x jug, which must no longer ship in it, and without 1 x urn" in problem
-    )
+    assert change_to_check(shop.view("o1"), 1).startswith("take out 1 x pot, 1 x jug and put in 1 x urn")
     shop.do(answer)
-    assert problems(shop) == []
+    assert change_to_check(shop.view("o1"), 1) == ""
     shop.do(c.CancelOrder("o1", lines={1: 1}))
-    assert problems(shop) == ["Parcel 1 may already be packed with 1 x cup, which must no longer ship in it"]
+    assert change_to_check(shop.view("o1"), 1).startswith("take out 1 x cup,")
 
 
 def test_an_edited_parcel_is_listed_until_it_is_repacked(shop):

@@ -31,6 +31,7 @@ REGRESSION_SEEDS = (
     2030,
 )
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
+UNCHECKED_ACTIONS = {name: weight for name, weight in ACTIONS.items() if name != "ship_checked"}
 """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
 
 amount_due = edits.amount_due
@@ -43,10 +44,10 @@ def play(seed, actions=ACTIONS):
         return model, model.run(actions=actions)
 
 
-def is_found(invariant, known_seed):
+def is_found(invariant, known_seed, actions=UNCHECKED_ACTIONS):
     """Try the seed that is known to find the bug. Search the others only if its history has changed."""
     for seed in [known_seed, *range(500)]:
-        if any(text.startswith(invariant) for text in play(seed)[1]):
+        if any(text.startswith(invariant) for text in play(seed, actions)[1]):
             if seed != known_seed:
                 print(f"Replace the seed {known_seed} with {seed} to save the search.")  # noqa: T201
             return True
@@ -57,7 +58,7 @@ def is_found(invariant, known_seed):
     "seed", [*range(6), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
 )
 def test_the_records_follow_the_goods_and_the_money(seed):
-    model, violations = play(seed)
+    model, violations = play(seed, UNCHECKED_ACTIONS if seed in REGRESSION_SEEDS else ACTIONS)
     assert not violations, "\n".join([*model.log, *violations])
 
 

@@ -14,9 +14,10 @@ from orderwright.application.reports.stock import stock_rows
 from orderwright.domain.order import HoldReason, ShippingPolicy
 from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.domain.process.core.check_requests import questioned_units
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.returns.eligibility import units_of
+from orderwright.domain.process.shipping.goods_checks import awaits_packer, open_checks
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.returns import Resolution
 from orderwright.domain.values import by_line
@@ -67,9 +68,11 @@ def of_price_change(before, after):
     if had - has or (has - had and not has_resumed):
         yield f"edit: {after.order_id} had {dict(had)}, and now has {dict(has)}"
     extended = {number for number, _, _ in has - had}
-    items = [item for item in _goods_items(after) if int(item.key.split("-")[1]) not in extended]
-    if len(items) > len(_goods_items(before)):
-        yield f"edit: a new price of {after.order_id} led to {[item.problem for item in items]}"
+    items = [
+        item for item in _goods_items(after) + _packer_checks(after) if int(item.key.split("-")[1]) not in extended
+    ]
+    if len(items) > len(_goods_items(before) + _packer_checks(before)):
+        yield f"edit: a new price of {after.order_id} led to {items}"
 
 
 def of_batch_shipment(box, parcel):
@@ -78,13 +81,26 @@ def of_batch_shipment(box, parcel):
         yield f"batch: {box} shipped in place of {dict(by_sku(parcel.units))}"
 
 
+def of_checked_shipment(box, view, question):
+    """The packer's answer counts only for the goods that the packer saw, and leaves no question about them."""
+    yield from of_batch_shipment(box, view.fulfillments[box.number])
+    for number in (box.number, *question.replaced):
+        if units := questioned_units(view, number, *CONTENT_CAUSES):
+            yield f"routine: {units} of parcel {number} of {view.order_id} are in question after the packer's answer"
+
+
 def unlisted_stock_errors(model):
     """Once all boxes and counts are reported, an item must point to each wrong shelf, before the clerk counts it.
 
-    An item about unpaid goods explains only a stock that is too low, because those goods were deducted.
+    An item about unpaid goods explains only a stock that is too low, because those goods were deducted. So do
+    removed units that the packer has yet to be asked about; `at_the_end` shows that the answer leads to an item.
     """
     listed = {(*shelf, True) for shelf in model.shop.stock_checks()}
     for view in model.shop.views().values():
+        for check in _packer_checks(view):
+            warehouse = view.fulfillments[check.parcel].created.warehouse
+            if check.request.cause == "removal":
+                listed.update((warehouse, sku, False) for sku in by_sku(check.request.units))
         for item in _goods_items(view):
             parcel = view.fulfillments[int(item.key.split("-")[1])]
             directions = [False] if item.kind is Kind.SHIPPED_AFTER_CANCEL else [False, True]
@@ -143,6 +159,10 @@ def _billed(view):
 
 def _goods_items(view):
     return [item for item in order_items(view) if item.kind in GOODS_KINDS]
+
+
+def _packer_checks(view):
+    return [check for number in view.fulfillments for check in open_checks(view, number) if awaits_packer(view, check)]
 
 
 def _allocated(view):

@@ -19,6 +19,7 @@ from random import Random
 from orderwright import commands as c
 from orderwright.application.custom_steps.queries import order_steps
 from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment
+from orderwright.application.shipping.packing import ShipCheckedParcel, question_for_packer
 from orderwright.domain import outside
 from orderwright.domain.bundles import ordered_lines
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
@@ -71,6 +72,7 @@ ACTIONS = {
     "ship_batch": 2,
     "hold_briefly": 1,
     "mistype_receipt": 1,
+    "ship_checked": 4,
 }
 """The methods of `Warehouse` that a seed chooses from, with their weights. Each returns whether it took effect."""
 
@@ -516,6 +518,45 @@ class Warehouse:
         self.was_disturbed = True
         self.work()
         return any(box.left for box in boxes)
+
+    def ship_checked(self):
+        """Answer the question about a changed parcel truthfully, and ship it. It may change again before the click."""
+        asked = [
+            (view, number, question)
+            for view in self.shop.views().values()
+            for number in view.fulfillments
+            if (question := question_for_packer(view, number))
+        ]
+        if not asked:
+            return False
+        view, number, question = self.random.choice(asked)
+        seen = view.fulfillments[number]
+        shipper = BatchShipper(handler=self.shop.handler, actor="staff", asks_packer=True)
+        [preview] = shipper.plan([Shipment(order_id=view.order_id, parcel=number)])
+        self.random.choice([self.swap, self.cancel, self.count, *[lambda: None] * 5])()
+
+        box = Box(view.order_id, number, seen.created.warehouse, seen.units, seen.tracking, left=True, reported=True)
+        old_boxes = [old for other in (number, *question.replaced) if (old := self.box_of(view.order_id, other))]
+        in_reach = sum(
+            (old.goods for old in old_boxes), Counter({sku: self.shelves[box.warehouse, sku] for sku in SKUS})
+        )
+        if any(old.left or old.at_dock for old in old_boxes) or box.goods - in_reach:
+            return False
+        self.log.append(f"confirm {box}: {question}")
+        if self.random.random() < 0.5:
+            result = self._execute(ShipCheckedParcel(view.order_id, parcel=number, answered=question.revision))
+        else:
+            [plan] = shipper.plan([Shipment(order_id=view.order_id, parcel=number, previewed=preview.digest)])
+            result = None if plan.skipped else shipper.ship(plan)
+        if not (result and result.applied):
+            return False
+        for old in old_boxes:
+            self.empty(old)
+        self._put(box.warehouse, box.goods, sign=-1)
+        self.boxes.append(box)
+        self.require(invariants.of_checked_shipment(box, self.shop.view(view.order_id), question))
+        self.work()
+        return True
 
     def report(self, box=None):
         if not (box := box or self._box(lambda box: box.left and not box.reported)):

@@ -103,7 +103,7 @@ def test_a_file_ships_the_unambiguous_rows_and_names_the_reason_for_each_other(s
             "on hold; if it has already left, run: orderwright parcels shipped held --parcel 1 --tracking H1",
         ),
         ("gone", label(shop, "gone"), "the parcel was cancelled; if it has already left, run"),
-        ("split", "S2", "several parcels (1 shipped, 2 unshipped)"),
+        ("split", "S2", "parcel 1 has shipped and parcel 2 is waiting to ship"),
         ("old", old_label, "replaced label"),
         ("twin1", "T 7", "the same tracking number is also in"),
         ("twin2", "t7", "the same tracking number is also in"),
@@ -175,7 +175,10 @@ def test_the_preview_counts_the_shipping_fee_once_for_two_parcels_of_an_order(sh
     shop.receive("pot")
     await_pick_list(shop, 2, "o1")
     shipper = BatchShipper(handler=shop.handler, actor="test", key="k")
-    assert "several parcels (1 unshipped, 2 unshipped)" in shipper.plan([Shipment(order_id="o1")])[0].skipped
+    assert (
+        "parcel 1 is waiting to ship and parcel 2 is waiting to ship"
+        in shipper.plan([Shipment(order_id="o1")])[0].skipped
+    )
     plans = shipper.plan([Shipment(order_id="o1", parcel=number) for number in (2, 1)])
     effects = [plan.result.effect for plan in plans]
     assert describe_totals(effects) == ["capture EUR 44.99"]

@@ -13,6 +13,7 @@ from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.order.events import HoldReason, Service
 from orderwright.domain.personal import Person, Sealed
 from orderwright.domain.process import Policy
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from tests.kit.orders import CUPS, OSLO, an_order
 from tests.kit.postgres.projections import catch_up
@@ -103,7 +104,7 @@ def test_sorting_filters_and_printing_apply_to_the_whole_list(shop, database, ad
     catch_up(database)
     assert [listed(admin, query) for query in ("sku=pot", "packed=yes", "packed=no")] == [["o2"], ["o2"], ["o1"]]
     assert re.findall(r"(o\d) (packed|changed)", text(admin.get("/warehouse"))) == [("o2", "packed"), ("o1", "changed")]
-    assert "Its contents or its label changed after it was packed" in text(preview(admin, "o1"))
+    assert f"If it was already packed, take out 1 {TIMES} pot" in text(preview(admin, "o1"))
 
 
 def test_every_role_sees_the_badges_and_only_logged_access_shows_the_texts(shop, dashboard, runtime):

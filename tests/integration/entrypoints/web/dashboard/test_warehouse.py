@@ -141,7 +141,7 @@ def test_removed_units_that_left_are_reported_and_charged(
     settle(shop, lambda view: view.order.cancelled and view.fulfillments[1].picking)  # with its new label
     catch_up(database)
     assert "of 1 pot" in packer.page("/shipped/1/o1").text
-    packer.submit("/attention", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
+    packer.submit("/shipped/1/o1", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
     settle(shop, lambda view: view.payment.voided)
     catch_up(database)
     assert "Resolve payment" in packer.page("/order/o1").text

@@ -1,0 +1,91 @@
+"""Needs-attention items of every kind reach staff without commands, flags, codes or keys."""
+
+import ast
+import re
+from datetime import UTC
+
+import pytest
+
+from orderwright.application.attention.queries import AttentionItem
+from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Kind
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES
+from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words
+from tests.kit.paths import ROOT
+
+MACHINERY = re.compile(r"`|orderwright |--[a-z]|\w_\w|\(s\)|dead letter|\bworker|connector|gateway|[0-9] x ")
+SOURCES = [
+    *ROOT.glob("domain/process/*/attention.py"),
+    *ROOT.glob("domain/process/attention/*.py"),
+    *(ROOT / f"domain/process/payments/{name}.py" for name in ("money_owed", "shop_payments", "fraud_alerts")),
+    ROOT / "domain/process/returns/compensation_advice.py",
+    ROOT / "domain/process/shipping/goods_checks.py",
+    ROOT / "application/attention/queries.py",
+    ROOT / "application/stock/overdue_deliveries.py",
+    *(ROOT / f"application/shops/{name}.py" for name in ("details", "lines", "orders", "refunds", "shipments")),
+]
+"""The modules that write the sentences of items."""
+
+
+def sentences(node):
+    """Yield the string literals with several words, except docstrings. A value in an f-string becomes 1."""
+    if isinstance(node, ast.JoinedStr):
+        yield "".join(part.value if isinstance(part, ast.Constant) else "1" for part in node.values)
+    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+        yield node.value
+    elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
+        for child in ast.iter_child_nodes(node):
+            yield from sentences(child)
+
+
+def test_no_sentence_of_any_kind_of_item_shows_machinery():
+    sources = [path.read_text(encoding="utf-8") for path in SOURCES]
+    assert [kind for kind in Kind if not any(f"Kind.{kind.name}" in source for source in sources)] == []
+    written = [text for source in sources for text in sentences(ast.parse(source)) if " " in text]
+    assert len(written) > 200
+    assert [shown for text in written if MACHINERY.search(shown := in_shop_words(UTC, text, {}))] == []
+
+
+@pytest.mark.parametrize(
+    ("sentence", "shown"),
+    [
+        (
+            "take out 1 x TEE L, 2 x TEE and 3 x my_sku",
+            "take out 1 * a_b EUR 1.00 (TEE L), 2 * <b> (TEE) and 3 * my_sku",
+        ),
+        ("The order waits for TEE, which", "The order waits for <b> (TEE), which"),
+        ("TEE replaced a download", "<b> (TEE) replaced a download"),
+        ("1 x TEE-2 shipped", "1 * TEE-2 shipped"),
+        ("the payment was declined (card_declined)", "the payment was declined (card declined)"),
+        ("got no label (RATE.NOT_FOUND: none)", "got no label (rate not found: none)"),
+        ("The customer disputes EUR 1234.50 (dp_1Ab)", "The customer disputes €1,234.50"),
+        ("On hold (shop-status: shop change): the order", "On hold (shop status): the order"),
+        ("On hold (fraud-warning: high risk of fraud)", "On hold (fraud warning)"),
+        ("shop-2: shop change", "shop change 2"),
+        ("Release the hold shop-2 only", 'Release the hold "shop change 2" only'),
+        ("check the original order shop-2", "check the original order shop-2"),
+    ],
+)
+def test_products_are_named_and_codes_become_words(sentence, shown):
+    names = {"TEE": "<b>", "TEE L": "a_b EUR 1.00"}
+    assert in_shop_words(UTC, sentence, names) == shown.replace("*", TIMES)
+
+
+@pytest.mark.parametrize(
+    ("kind", "action", "shown"),
+    [
+        (Kind.STALLED, ActionName.RUN_DOCTOR, "Orderwright has stopped assigning stock to orders"),
+        (Kind.BREAKER, ActionName.SHOW_BREAKER, "Requests to the warehouse north are paused or limited"),
+        (
+            Kind.BREAKER,
+            ActionName.END_BREAKER_OVERRIDE,
+            "Requests to the warehouse north are paused or allowed manually",
+        ),
+    ],
+)
+def test_a_system_fault_is_shown_without_its_diagnosis(kind, action, shown):
+    diagnosis = {"problem": "HTTP 503", "action": "Check the breaker.", "command": "orderwright doctor"}
+    item = for_staff(
+        AttentionItem(kind=kind, key="warehouse:north", actions=(Action(action),), since=None, **diagnosis)
+    )
+    assert (item.problem, "administrator" in item.action) == (shown, True)
