@@ -73,6 +73,10 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     line_texts: tuple[tuple[int, str], ...] = ()
     fields: tuple[tuple[str, str], ...] = ()
 
+    def names(self) -> tuple[str, ...]:
+        """Return the shipping name and any billing name."""
+        return tuple(address.name for address in (self.ship_to, self.bill_to) if address)
+
 
 def require_decrypted(person: Person | Sealed) -> Person:
     """Return `person`, or raise `TypeError` if it is still encrypted."""
@@ -93,6 +97,7 @@ class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
     order_id: str = ""
     message: str = ""
     email: str = ""
+    names: tuple[str, ...] = ()
 
     def lookup_name(self) -> str:
         """Return an identifier, prefixed by its kind so that customer, order and message IDs cannot collide."""
@@ -101,12 +106,16 @@ class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
         return f"customer {self.customer_id}" if self.customer_id else f"order {self.order_id}"
 
 
+MAX_NAME_HASHES = 1_000
+"""A key with this many gets no more. Every order reads them, and a reseller can have any number of recipients."""
+
+
 class KeyRow(Struct, frozen=True, kw_only=True, gc=False):
     """A stored customer encryption key.
 
     `wrapped` is the key encrypted with the master key `master`, or None after erasure. `name` is the shop's customer
-    ID, encrypted with this key. `lookup` and `emails` are keyed hashes for finding the row. `lookup` is empty while
-    the key is withdrawn for an erasure. An erased customer who orders again gets a new row.
+    ID, encrypted with this key. `lookup`, `emails` and `name_hashes` are keyed hashes for finding the row. `lookup` is
+    empty while the key is withdrawn for an erasure. An erased customer who orders again gets a new row.
     """
 
     owner: str
@@ -115,6 +124,11 @@ class KeyRow(Struct, frozen=True, kw_only=True, gc=False):
     master: str
     name: str = ""
     emails: tuple[bytes, ...] = ()
+    name_hashes: Collection[int] = ()
+
+    def lacks_names(self, hashes: set[int]) -> bool:
+        """Return whether some of these hashes must be added to the row."""
+        return len(self.name_hashes) < MAX_NAME_HASHES and not hashes.issubset(self.name_hashes)
 
 
 class KeyTable(Protocol):
@@ -142,3 +156,9 @@ class KeyTable(Protocol):
 
     def by_email(self, email: bytes) -> list[str]:
         """Return the owners with this email hash."""
+
+    def add_names(self, hashes: Mapping[str, Collection[int]]) -> None:
+        """Add name hashes to each owner's row, unless the key is destroyed or has `MAX_NAME_HASHES`."""
+
+    def by_name(self, either: Collection[int], other: Collection[int], limit: int) -> list[str]:
+        """Return the newest owners that have all name hashes of one of the two sets."""

@@ -276,7 +276,9 @@ class ChangeAddress(OrderCommand):
             note=context.encrypt(view, self.note),
             handed_over=view.handed_over(),
         )
-        return on_order(view, change)
+        changes = on_order(view, change)
+        index_recipient(person, self.address, context)
+        return changes
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         person = _key_store(context).decrypt_person(earlier.after.placed.person)  # None after an erasure
@@ -296,6 +298,12 @@ def with_address(view: OrderView, address: Address, context: CommandContext) -> 
     moved = msgspec.structs.replace(person, ship_to=address)
     # A dry run must not encrypt, because that can store a new key.
     return wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store)
+
+
+def index_recipient(person: Sealed, address: Address, context: CommandContext) -> None:
+    """Add a new address's name to the search index. This precedes the append, so that a crash cannot omit the name."""
+    if person.owner and not context.dry_run:
+        _key_store(context).add_names({person.owner: [address.name]})
 
 
 def _key_store(context: CommandContext) -> KeyStore:

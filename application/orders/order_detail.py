@@ -12,10 +12,10 @@ from orderwright.application.custom_steps.queries import OrderStep, order_steps
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.orders import order_status
+from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
-from orderwright.application.privacy.customer_names import order_people
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.queries.event_view import display_data, redacted
 from orderwright.application.queries.point_in_time import AsOf, check_position, includes

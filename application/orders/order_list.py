@@ -69,6 +69,10 @@ class OrderListQuery:
         """Return the pseudonyms that used this address, for `OrderFilter.customers`."""
         return self.search_keys().owners_by_email(email)
 
+    def customers_by_name(self, text: str, limit: int) -> list[str]:
+        """Return the newest pseudonyms with this name, for `OrderFilter.customers`."""
+        return self.search_keys().owners_by_name(text, limit)
+
     def counts(self) -> dict[str, int]:
         """Return the number of orders in each stage."""
         return self.models.on_primary().counts()

@@ -49,7 +49,7 @@ class KeyDrafts(Protocol):
     def existing_orders(self) -> Collection[str] | None: ...
 
     def is_stored(self, index: int) -> bool:
-        """Return whether the key and its link to the identity's email address already exist."""
+        """Return whether the key and its links to the identity's email address and names already exist."""
 
     def store(self, indexes: Sequence[int]) -> Sequence[CustomerKey]:
         """Commit these keys and links. Return the keys, which differ if another process created one first."""
@@ -102,6 +102,12 @@ class KeyStore(Decryptor, Protocol):
 
     def owners_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that have used this email address."""
+
+    def add_names(self, names: Mapping[str, Iterable[str]]) -> None:
+        """Add names to the search index, by pseudonym. An erased customer gets none."""
+
+    def owners_by_name(self, text: str, limit: int) -> list[str]:
+        """Return the newest pseudonyms whose names have all words of the text."""
 
 
 def wrap_unencrypted(person: Person) -> Sealed:

@@ -1,13 +1,14 @@
-"""Read orders with their decrypted personal data, and say why an order still needs that data."""
+"""Read orders with their decrypted personal data, index their names, and say why an order still needs that data."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.order_runner import view_of
+from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain.id_encoding import decode_id
@@ -82,6 +83,21 @@ class OrderReader:
                     last_event_at=max(recorded.recorded_at for recorded in history),
                     blockers=tuple(obligations(view)) if view.order.closed else (f"{_name(view)} is open",),
                 )
+
+    def index_names(self, order_ids: Sequence[str], on_progress: Callable[[int, int], object] = lambda *_: None) -> int:
+        """Index every name that these orders have had. Return the number of orders that are encrypted and readable."""
+        indexed = 0
+        for number, batch in enumerate(batches(order_ids, BATCH_SIZE)):
+            on_progress(number * BATCH_SIZE, len(order_ids))
+            names = defaultdict[str, list[str]](list)
+            readable = set()
+            for order_id, owner, person in order_people(self.store, self.key_store, batch):
+                if owner and person:
+                    names[owner] += person.names()
+                    readable.add(order_id)
+            self.key_store.add_names(names)
+            indexed += len(readable)
+        return indexed
 
     def _read(self, order_ids: Iterable[str]) -> Iterator[CustomerOrder]:
         for batch in batches(order_ids, BATCH_SIZE):

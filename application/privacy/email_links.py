@@ -58,7 +58,8 @@ class EmailLinks:
         """Remove the stale links of these owners, destroy their keys if they have no order, and return what was stale.
 
         The intake stores a link just before its order, and relies on a link that it finds. This method therefore
-        removes the links, waits for orders in progress, and restores the links that those orders need.
+        removes the links, waits for orders in progress, and restores the links that those orders need. It rebuilds
+        their name index in the same way.
         """
         rows = (row for batch in batches(owners, 1_000) for row in self.keys.read(batch).values())
         suspects = self.stale(rows)
@@ -69,7 +70,7 @@ class EmailLinks:
         try:
             self.keys.withdraw(unused)
             for link in suspects:
-                self.keys.remove_emails(link.owner, link.emails)
+                self.keys.remove_links(link.owner, link.emails)
             self.wait_for_key_expiry()
             confirmed = {link.owner: link for link in self._stale({link.owner: link.emails for link in suspects})}
             self.keys.destroy([owner for owner in unused if owner in confirmed and not confirmed[owner].order_id])
@@ -79,6 +80,7 @@ class EmailLinks:
                 for email in set(link.emails).difference(still_stale):
                     self.keys.add_emails({link.owner: email})
             self.keys.reinstate(unused)
+            self.orders.index_names(self.orders.index.of([link.owner for link in suspects]))
         return list(confirmed.values())
 
     def _stale(self, links: dict[str, Sequence[bytes]]) -> Iterator[StaleLink]:

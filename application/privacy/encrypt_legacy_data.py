@@ -115,9 +115,9 @@ class LegacyDataEncryptor:
     def _identity(self, placed: OrderPlaced) -> CustomerIdentity:
         person = self.key_store.decrypt_person(placed.person)
         assert person is not None  # noqa: S101 - plaintext cannot have been erased
-        if person.customer_id:
-            return CustomerIdentity(customer_id=person.customer_id, email=person.email)
-        return CustomerIdentity(order_id=placed.order_id, email=person.email)
+        return CustomerIdentity(
+            customer_id=person.customer_id, order_id=placed.order_id, email=person.email, names=person.names()
+        )
 
     def _owners(self, page: Sequence[Any]) -> dict[str, str]:
         """Map each order ID or dead-letter stream to the owner of the key that encrypts its notes."""

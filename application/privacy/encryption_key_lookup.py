@@ -43,8 +43,8 @@ class Keys(Protocol):
     def add_emails(self, emails: Mapping[str, bytes]) -> None:
         """Add an email hash to each owner's row."""
 
-    def remove_emails(self, owner: str, emails: Sequence[bytes]) -> None:
-        """Remove email hashes from the owner's row."""
+    def remove_links(self, owner: str, emails: Sequence[bytes]) -> None:
+        """Remove these email hashes and all name hashes from the owner's row."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,6 +16,7 @@ from orderwright.domain.streams import category_of, name_of, order_id_of
 SETTINGS_LIMIT = 50
 EMAIL_SEARCH = "orders by e-mail address"
 """The entry for a search by email address, which reveals who is a customer. It omits the address."""
+NAME_SEARCH = "orders by name"
 
 
 class AuditEntry(NamedTuple):

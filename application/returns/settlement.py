@@ -9,7 +9,7 @@ import msgspec
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import one_of, positive
-from orderwright.application.orders.commands import with_address
+from orderwright.application.orders.commands import index_recipient, with_address
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
@@ -118,7 +118,10 @@ class SettlingCommand(OrderCommand):
             note=context.encrypt(view, self.note),
             at=context.now,
         )
-        return changes + settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
+        changes += settle(view, context.linked.get(view.paid_order_id(), view), number, terms)
+        if terms.replacement and self.address:
+            index_recipient(terms.replacement.person, self.address, context)
+        return changes
 
     def _has_terms_of(self, settled: ReturnSettled, view: OrderView, context: CommandContext) -> bool:
         """Return whether this request asks for the settlement that is already recorded."""

@@ -77,7 +77,10 @@ def canonical_number(number: str) -> str:
 def customer_identity(order: OrderSubmission) -> CustomerIdentity:
     """Return the identity that selects the order's encryption key."""
     return CustomerIdentity(
-        customer_id=order.customer_id or "", order_id=id_encoding.encode_id(order.order_id), email=order.email or ""
+        customer_id=order.customer_id or "",
+        order_id=id_encoding.encode_id(order.order_id),
+        email=order.email or "",
+        names=tuple([address.name for address in (order.ship_to, order.bill_to) if address]),
     )
 
 

@@ -121,6 +121,11 @@ class Customers:
             )
             return encryptor.run(), self._storage.diagnosis().has_plain_text()
 
+    def index_names(self, on_progress: Callable[[int, int], object]) -> int:
+        """Add the names of all orders to the search index, and return the number of indexed orders."""
+        orders = self._orders()
+        return orders.index_names(list(orders.index.all()), on_progress)
+
     def rewrap(self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]) -> int:
         """Rewrap all keys with the current master key and return the number changed."""
         from orderwright.application.privacy.key_rotation import rewrap_keys

@@ -235,6 +235,17 @@ def prune(cli: Cli, *, dry_run: DryRun = False) -> None:
     cli.echo(f"{'would remove' if dry_run else 'removed'} the stale data of {len(stale)} customer keys")
 
 
+@command(app, "index")
+def index(cli: Cli) -> None:
+    """Make the orders of earlier releases searchable by the customer's name in the dashboard.
+
+    New orders are indexed automatically. No downtime is needed. Rerun the command if it is interrupted.
+    """
+    with cli.runtime() as runtime, progress("orders") as show:
+        count = runtime.customers.index_names(show)
+    cli.echo(f"indexed the names of {counted(count, 'order')}")
+
+
 @command(app, "master-key")
 def master_key(_cli: Cli) -> None:
     """Generate and print a master encryption key for personal data. Store it separately from database backups."""

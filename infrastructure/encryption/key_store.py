@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.ports.encryption import ERASED
+from orderwright.domain.name_terms import index_terms, search_terms
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed, normalize_email
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
@@ -31,9 +32,9 @@ _INDEX = "index"
 class EnvelopeKeyStore:
     """Store of per-customer keys. `placeholder` replaces text that cannot be decrypted. Thread-safe.
 
-    The store finds a customer's key by a keyed hash of the customer ID, the order ID (for guests) or an email address.
-    The secret for these hashes is itself a row in the key table. A key's `owner` is the customer's pseudonym: the
-    random ID that events contain in place of the customer ID.
+    The store finds a customer's key by a keyed hash of the customer ID, the order ID (for guests), an email address or
+    the words of a name. The secret for these hashes is itself a row in the key table. A key's `owner` is the customer's
+    pseudonym: the random ID that events contain in place of the customer ID.
     """
 
     def __init__(self, table: KeyTable, masters: MasterKeys, *, placeholder: str = ERASED) -> None:
@@ -129,6 +130,21 @@ class EnvelopeKeyStore:
         """Return the key owners associated with an email address."""
         return self._table.by_email(self.email_hash(email))
 
+    def add_names(self, names: Mapping[str, Iterable[str]]) -> None:
+        """Add names to the search index, by owner."""
+        self._table.add_names({owner: self._name_hashes(texts) for owner, texts in names.items()})
+
+    def owners_by_name(self, text: str, limit: int) -> list[str]:
+        """Return the newest key owners whose names have all words of the text."""
+        split, joined = ([self._term_hash(term) for term in terms] for terms in search_terms(text))
+        return self._table.by_name(split, joined, limit) if split else []
+
+    def _name_hashes(self, names: Iterable[str]) -> set[int]:
+        return {self._term_hash(term) for name in set(names) for term in index_terms(name)}
+
+    def _term_hash(self, term: str) -> int:
+        return int.from_bytes(self._hash(f"name {term}")[:8], signed=True)
+
     def _drafts(
         self,
         people: Sequence[CustomerIdentity],
@@ -148,6 +164,7 @@ class EnvelopeKeyStore:
             rows=[keys[lookup][0] for lookup in lookups],
             keys=[keys[lookup][1] for lookup in lookups],
             emails=[self.email_hash(identity.email) if identity.email else b"" for identity in people],
+            name_hashes=[self._name_hashes(identity.names) for identity in people],
             existing_orders=existing_orders,
         )
 
@@ -189,7 +206,7 @@ class EnvelopeKeyStore:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyDrafts:
-    """Implements the port `KeyDrafts`. `rows`, `keys` and `emails` have one item per identity."""
+    """Implements the port `KeyDrafts`. `rows`, `keys`, `emails` and `name_hashes` have one item per identity."""
 
     table: KeyTable
     unwrap: Callable[[KeyRow], PersonKey]
@@ -197,26 +214,34 @@ class KeyDrafts:
     rows: Sequence[KeyRow]
     keys: Sequence[PersonKey]
     emails: Sequence[bytes]
+    name_hashes: Sequence[set[int]]
     existing_orders: Collection[str] | None
 
     def is_stored(self, index: int) -> bool:
-        row, email = self.rows[index], self.emails[index]
-        return row.lookup in self.found and (not email or email in row.emails)
+        row = self.rows[index]
+        has_email = not self.emails[index] or self.emails[index] in row.emails
+        return row.lookup in self.found and has_email and not row.lacks_names(self.name_hashes[index])
 
     def store(self, indexes: Sequence[int]) -> list[PersonKey]:
-        drafts = [(self.rows[index], self.keys[index], self.emails[index]) for index in indexes]
-        new = {
-            row.lookup: replace(row, emails=(email,)) if email else row
-            for row, _, email in drafts
-            if row.lookup not in self.found
-        }
+        new = {}
+        for index in indexes:
+            row = self.rows[index]
+            if row.lookup not in self.found:
+                emails = (self.emails[index],) if self.emails[index] else ()
+                new[row.lookup] = replace(row, emails=emails, name_hashes=self.name_hashes[index])
         stored = {**self.found, **self.table.add(list(new.values()))} if new else self.found
-        missing = defaultdict[str, set[bytes]](set)  # a customer may use several addresses in one batch
-        for row, _, email in drafts:
-            if email and email not in stored[row.lookup].emails:
-                missing[stored[row.lookup].owner].add(email)
-        while links := {owner: emails.pop() for owner, emails in missing.items() if emails}:
+        missing_emails = defaultdict[str, set[bytes]](set)  # a customer may use several addresses in one batch
+        missing_names = defaultdict[str, set[int]](set)
+        keys = []
+        for index in indexes:
+            row = stored[self.rows[index].lookup]
+            if self.emails[index] and self.emails[index] not in row.emails:
+                missing_emails[row.owner].add(self.emails[index])
+            if row.lacks_names(self.name_hashes[index]):
+                missing_names[row.owner] |= self.name_hashes[index]
+            keys.append(self.keys[index] if row.owner == self.keys[index].owner else self.unwrap(row))
+        while links := {owner: emails.pop() for owner, emails in missing_emails.items() if emails}:
             self.table.add_emails(links)
-        return [
-            key if stored[row.lookup].owner == row.owner else self.unwrap(stored[row.lookup]) for row, key, _ in drafts
-        ]
+        if missing_names:
+            self.table.add_names(missing_names)
+        return keys

@@ -3,7 +3,7 @@
 A process uses this stub if it lacks permission to read the real table.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from orderwright.domain.personal import KeyRow
 
@@ -26,4 +26,9 @@ class NullKeyTable:
     def add_emails(self, _emails: Mapping[str, bytes]) -> None: ...
 
     def by_email(self, _email: bytes) -> list[str]:
+        return []
+
+    def add_names(self, _hashes: Mapping[str, Collection[int]]) -> None: ...
+
+    def by_name(self, _either: Collection[int], _other: Collection[int], _limit: int) -> list[str]:
         return []

@@ -1,6 +1,6 @@
 """Stores each customer's encryption key in PostgreSQL. The keys are themselves encrypted with the master key."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
@@ -8,7 +8,7 @@ from psycopg.errors import InsufficientPrivilege
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.personal import KeyRow
+from orderwright.domain.personal import MAX_NAME_HASHES, KeyRow
 from orderwright.domain.process import order_stream
 from orderwright.infrastructure.postgres.database import Connection, fetch_all
 from orderwright.infrastructure.postgres.event_rows import Texts
@@ -61,6 +61,7 @@ class PostgresPersonKeys:
             "masters": [row.master for row in rows],
             "names": [row.name for row in rows],
             "emails": [row.emails[0] if row.emails else None for row in rows],
+            "hashes": Texts([_array_literal(row.name_hashes) for row in rows]),
         }
         if self._execute("add", columns) == len(rows):
             return {row.lookup: row for row in rows}
@@ -76,15 +77,25 @@ class PostgresPersonKeys:
         with self._connection() as connection:
             return [owner for (owner,) in connection.execute(_SQL["by_email"], {"email": email}).fetchall()]
 
+    def add_names(self, hashes: Mapping[str, Collection[int]]) -> None:
+        arguments = {"owners": Texts(hashes), "hashes": Texts(map(_array_literal, hashes.values()))}
+        with self._connection() as connection:  # a plan from when the table was small would scan it
+            connection.execute(_SQL["add_names"], {**arguments, "most": MAX_NAME_HASHES}, prepare=False)
+
+    def by_name(self, either: Collection[int], other: Collection[int], limit: int) -> list[str]:
+        arguments = {"either": _array_literal(either), "other": _array_literal(other), "limit": limit}
+        with self._connection() as connection:
+            return [owner for (owner,) in connection.execute(_SQL["by_name"], arguments, prepare=False)]
+
     # Customer erasure and master key rotation
 
     def of_person(self, lookup: bytes) -> list[KeyRow]:
         """Return a customer's keys, including withdrawn but not destroyed ones."""
         return self._rows("of_person", {"lookup": lookup})
 
-    def remove_emails(self, owner: str, emails: Sequence[bytes]) -> None:
-        """Remove email hashes from the owner's row."""
-        self._execute("remove_emails", {"owner": owner, "emails": list(emails)})
+    def remove_links(self, owner: str, emails: Sequence[bytes]) -> None:
+        """Remove these email hashes and all name hashes from the owner's row."""
+        self._execute("remove_links", {"owner": owner, "emails": list(emails)})
 
     def withdraw(self, owners: Sequence[str]) -> None:
         """Withdraw keys from use, so that new data of these customers gets new keys. Idempotent."""
@@ -141,7 +152,18 @@ class PostgresPersonKeys:
             rows = fetch_all(connection, _SQL[name], arguments)
         return [
             KeyRow(
-                owner=owner, lookup=lookup or b"", wrapped=wrapped, master=master, name=name or "", emails=tuple(emails)
+                owner=owner,
+                lookup=lookup or b"",
+                wrapped=wrapped,
+                master=master,
+                name=name or "",
+                emails=tuple(emails),
+                name_hashes=name_hashes,
             )
-            for owner, lookup, wrapped, master, emails, name in rows
+            for owner, lookup, wrapped, master, emails, name, name_hashes in rows
         ]
+
+
+def _array_literal(hashes: Collection[int]) -> str:
+    """Format one row's hashes as text, because the rows of an array parameter must have equal lengths."""
+    return f"{{{','.join(map(str, hashes))}}}"

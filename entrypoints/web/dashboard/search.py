@@ -6,8 +6,9 @@ matched an ID or a tracking number appears in a URL.
 
 from contextlib import suppress
 
+from orderwright.application.orders.order_search import MAX_TEXT_LENGTH
 from orderwright.application.projections.query_interface import OrderFilter
-from orderwright.application.queries.audit_log import EMAIL_SEARCH
+from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
@@ -16,17 +17,19 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
 
 MAX_PSEUDONYMS = 40
-"""Limit per email address. A guest has a separate pseudonym for each order."""
+"""Limit per search, because the URL lists them. A guest has a separate pseudonym for each order."""
 MAX_EMAIL_LENGTH = 320
 
 
 def search(context: RequestContext) -> Redirect:
-    """Try the text as a slip's barcode, an order ID, a number, a SKU, an ID prefix and an email address, in turn."""
+    """Try the text as a slip's barcode, an order ID, a number, a SKU, an ID prefix, and an email address or name."""
     text = context.request.form.get("search", "").strip()
     if not text:
         return Redirect("", "orders")
     if found := _exact_match(context, text) or _other_match(context, text):
         return found
+    if "@" not in text and context.has_role(Role.OPERATE):
+        return _by_name(context, text)
     if "@" not in text:
         return _not_found("No order ID, tracking number or SKU matches your search.")
     if not context.has_role(Role.OPERATE):
@@ -90,6 +93,20 @@ def _by_email(context: RequestContext, email: str) -> Redirect:
     if not pseudonyms:
         return _not_found("No orders found for this email address.")
     return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
+
+
+def _by_name(context: RequestContext, text: str) -> Redirect:
+    """Log the search without its text. The result shows names, because staff must tell the matches apart."""
+    runtime = context.services.runtime
+    context.services.users.log_data_access(context.user.actor, [NAME_SEARCH])
+    pseudonyms = runtime.queries.orders.customers_by_name(text[:MAX_TEXT_LENGTH], MAX_PSEUDONYMS + 1)
+    if not pseudonyms:
+        return _not_found("No order ID, tracking number or SKU matches your search, and no customer has this name.")
+    values = {"customer": ",".join(pseudonyms[:MAX_PSEUDONYMS]), "reveal": None if context.shows_personal_data() else 1}
+    if len(pseudonyms) > MAX_PSEUDONYMS:
+        message = f"Only the newest {MAX_PSEUDONYMS} matching customers are listed. Try the full name or email address."
+        return Redirect(message, "orders", values, is_warning=True)
+    return Redirect("Showing the orders of customers with this name.", "orders", values)
 
 
 def _not_found(message: str) -> Redirect:

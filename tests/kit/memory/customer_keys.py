@@ -1,7 +1,7 @@
 """In-memory fake of the table of per-customer encryption keys."""
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -41,3 +41,15 @@ class MemoryPersonKeys:
     def by_email(self, email: bytes) -> list[str]:
         with self._lock:
             return [row.owner for row in self.rows.values() if email in row.emails]
+
+    def add_names(self, hashes: Mapping[str, Collection[int]]) -> None:
+        with self._lock:
+            for owner, added in hashes.items():
+                row = self.rows[owner]
+                if row.wrapped is not None and row.lacks_names(set(added)):
+                    self.rows[owner] = replace(row, name_hashes={*row.name_hashes, *added})
+
+    def by_name(self, either: Collection[int], other: Collection[int], limit: int) -> list[str]:
+        with self._lock:
+            rows = reversed(self.rows.values())
+            return [row.owner for row in rows if any(set(h) <= set(row.name_hashes) for h in (either, other))][:limit]

@@ -94,6 +94,10 @@ class Site:
         with self.runtime() as runtime:
             return runtime.storage.key_store().owners_by_email(email)
 
+    def named(self, text):
+        with self.runtime() as runtime:
+            return runtime.storage.key_store().owners_by_name(text, 99)
+
     def sql(self, statement):
         with psycopg.connect(self.database) as connection:
             cursor = connection.execute(statement)

@@ -71,6 +71,7 @@ def test_the_loser_of_a_race_leaves_nothing(site, retried):
                 loser.accept(batch)
         assert all(outcome.is_known for outcome in loser.accept(batch))
     assert [emails for _, emails in site.sql(KEYS)] == [0] * 4
+    assert (site.named("Bruno"), len(site.named("Ada"))) == ([], 4)
     assert len(site.readable_orders()) == 4
 
 

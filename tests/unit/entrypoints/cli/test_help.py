@@ -39,7 +39,7 @@ GROUPS = {
         *("list", "create", "approve", "reject", "cancel", "receive", "settle", "resolve-cancelled"),
         *("label", "buy-label"),
     },
-    "customers": {"erase", "export", "encrypt", "master-key", "prune", "rewrap"},
+    "customers": {"erase", "export", "encrypt", "index", "master-key", "prune", "rewrap"},
     "stock": {"receive", "adjust", "show", "count", "expect", "transfer", "cancel-incoming", "incoming"},
     "bundles": {"set", "list", "remove"},
     "migrate": {"up", "status", "check", "wait", "sql", "grants", "revoke"},

@@ -1,12 +1,17 @@
-"""Customers in the dashboard: who sees their personal data, and what the access log records."""
+"""Customers in the dashboard: who sees their personal data, the search by name, and what the access log records."""
+
+import re
+from contextlib import suppress
 
 import pytest
 
-from orderwright import Client, commands
+from orderwright import Client, CommandRefused, commands
 from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.kit.corpus import document
 from tests.kit.orders import BERLIN
 from tests.kit.postgres.projections import catch_up
+from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
 from tests.kit.web.users import PASSWORD, add_users
@@ -97,3 +102,64 @@ def test_a_damaged_order_does_not_hide_the_other_names(shop, database, client, s
         """UPDATE events SET data = jsonb_set(data, '{person,text}', '"AAAA"') WHERE stream = 'order-o1'"""
     )
     assert "Test Two" in sign_in("operate", show_personal_data=True).page("/orders").text
+
+
+def found(browser, text):
+    """Search, and return the listed order IDs."""
+    location = browser.post("/search", {"search": text}).headers["Location"]
+    return sorted(link.rpartition("/")[2] for link in browser.page(location).links if link.startswith("/order/"))
+
+
+def test_a_name_finds_its_orders_and_appears_in_no_url_log_or_table(shop, database, client, sign_in):
+    client.submit(order("o1", "Zoë Testø", customer_id="c1"))
+    client.submit(order("o2", "Zoë Testø", customer_id="c1"))
+    client.submit(order("o3", "Test Recipient", bill_to=BERLIN | {"name": "Payer Testo"}))
+    catch_up(database)
+    operator = sign_in("operate")
+    response = operator.post("/search", {"search": "TESTO zoe"})
+    assert "zoe" not in str(response.headers).lower()
+    assert "Zoë Testø" in operator.follow(response)
+    assert accesses(shop)[0] == ("web:operate", "orders by name")
+    results = {text: found(operator, text) for text in ("testo", "recipient", "Zoe Payer", "Zo", "?")}
+    assert results == {"testo": ["o1", "o2", "o3"], "recipient": ["o3"], "Zoe Payer": [], "Zo": [], "?": []}
+    stored = [shop.store.sql(f"SELECT t::text FROM {table} t") for table in ("person_keys", "web_openings", "events")]
+    assert "recipient" not in str(stored).lower()
+
+    before = accesses(shop)
+    for role in ("look", "warehouse"):
+        assert found(sign_in(role, show_personal_data=True), "testo") == []
+    assert accesses(shop) == before
+
+
+def test_a_search_for_a_common_name_lists_the_newest_customers_and_says_so(database, client, sign_in, monkeypatch):
+    monkeypatch.setattr("orderwright.entrypoints.web.dashboard.search.MAX_PSEUDONYMS", 2)
+    for number in range(3):
+        client.submit(order(f"o{number}", "Test Cup", lines=[{"sku": "CUP", "quantity": 1, "amount": 2590}]))
+    catch_up(database)
+    operator = sign_in("operate", show_personal_data=True)
+    assert "Only the newest 2" in operator.follow(operator.post("/search", {"search": "test"}))
+    assert found(operator, "cup") == ["o0", "o1", "o2"]  # the SKU
+    assert found(operator, '"cup"') == ["o1", "o2"]
+
+
+def test_the_name_of_a_new_address_is_found_unless_the_change_was_refused(shop, database, client, sign_in):
+    def address(name):
+        return commands.Address(**BERLIN | {"name": name})
+
+    shop.receive("TEA-500")
+    client.submit(order("o1", "First Name"))
+    client.execute(commands.ChangeAddress("o1", address=address("Second Name")))
+    client.execute(commands.ChangeAddress("o1", address=address("Preview Name")), dry_run=True)
+    shop.world._outside = DecryptingGateway(shop.world.services.gateways(), make_key_store(shop.store))
+    drive(shop, lambda: shop.closed("o1"), shop.worker(), wake_ready_jobs=True)
+    with suppress(CommandRefused):
+        assert not client.execute(commands.ChangeAddress("o1", address=address("Late Name")))
+    client.execute(commands.CreateReturn("o1", lines={1: 1}))
+    client.execute(
+        commands.ReceiveReturn("o1", number=1, restock=False, resolution="replace", address=address("Third Name"))
+    )
+    catch_up(database)
+    operator = sign_in("operate", show_personal_data=True)
+    names = ("first", "second", "preview", "late", "third")
+    assert [name for name in names if found(operator, name)] == ["first", "second", "third"]
+    assert re.findall(r"\w+ Name", operator.page("/orders").text) == ["Third Name", "Second Name"]

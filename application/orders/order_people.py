@@ -1,4 +1,4 @@
-"""Read the customers' names from orders, which hold the only copy of them."""
+"""Read the personal data of many orders at once, for the names in lists and in the search index."""
 
 from collections.abc import Iterator, Sequence
 

@@ -1,0 +1,62 @@
+"""Split a customer's name into search terms that do not depend on case, accents or word order.
+
+The index stores keyed hashes of these terms, so a search matches only complete terms. After a change to the terms of a
+name, installations must run `orderwright customers index`.
+"""
+
+import re
+from functools import lru_cache
+from itertools import pairwise
+from unicodedata import category, combining, normalize
+
+_APOSTROPHES = "'`\u00b4\u02bb\u02bc\u2018\u2019"
+_LETTERS = str.maketrans({"æ": "ae", "œ": "oe", "þ": "th"}) | str.maketrans("øł\u0131đðħŧŋə", "oliddhtne")
+"""The letters that Unicode does not decompose."""
+_UNSPACED = re.compile(
+    "[\u0e00-\u109f\u1780-\u17ff\u3005\u3040-\u30ff\u3400-\u9fff\uac00-\ud7af\U00020000-\U0003ffff]+"
+)
+"""The scripts without spaces between words: Thai, Lao, Tibetan, Burmese, Khmer, Japanese, Chinese and Korean."""
+
+
+def index_terms(name: str) -> set[str]:
+    """Return the terms that find a name. "O'Brien" has `o`, `brien` and `obrien`.
+
+    A script without spaces has each character and each pair of neighbors. The last and the first character are also a
+    pair, so that the surname can come first or last.
+    """
+    words, runs = _split(name)
+    terms = {*words.replace("-", " ").split(), *words.replace("-", "").split()}
+    if characters := "".join(runs):
+        terms.update(characters, _pairs(characters + characters[0]))
+    return terms
+
+
+def search_terms(text: str) -> tuple[set[str], set[str]]:
+    """Return the terms with hyphenated words split, and with them joined. A name must have all terms of either set."""
+    words, runs = _split(text)
+    pairs = {term for run in runs for term in _pairs(run) or [run]}
+    return pairs.union(words.replace("-", " ").split()), pairs.union(words.replace("-", "").split())
+
+
+def _split(text: str) -> tuple[str, list[str]]:
+    """Return the folded words of scripts with spaces, and the runs of the other scripts."""
+    folded = normalize("NFC", "".join(map(_fold, text)))
+    if folded.isascii():
+        return folded, []
+    return _UNSPACED.sub(" ", folded), _UNSPACED.findall(folded)
+
+
+@lru_cache(maxsize=20_000)
+def _fold(character: str) -> str:
+    """Remove case and accents. An apostrophe or dash becomes a hyphen, and other punctuation a space."""
+    if character in _APOSTROPHES or category(character) == "Pd":
+        return "-"
+    folded = ""
+    for part in normalize("NFKD", character).casefold():
+        if not combining(part) and category(part) != "Cf":
+            folded += part if category(part)[0] in "LMN" else " "
+    return folded.translate(_LETTERS)
+
+
+def _pairs(characters: str) -> list[str]:
+    return [first + second for first, second in pairwise(characters)]
