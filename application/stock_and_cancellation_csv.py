@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from textwrap import dedent
 from typing import NamedTuple
 
 from orderwright.application.files.csv_reader import Column, Row, Table, header_candidates, normalize_header
@@ -128,6 +129,7 @@ def pasted_table(text: str) -> MemoryFile:
     """
     if _has_header(text):
         return MemoryFile(text.encode())
+    text = dedent(text)  # removes empty columns on the left
     first = text.strip().partition("\n")[0]
     delimiter = next((sign for sign in "\t;|," if sign in first), "\t")
     lines = [line if delimiter in line else delimiter.join(line.rsplit(maxsplit=1)) for line in text.split("\n")]

@@ -23,7 +23,6 @@ from orderwright.entrypoints.web.dashboard.route_types import Route, action_rout
 
 PAGE_SIZE = 100
 MAX_NAME_MATCHES = 1_000
-MAX_SEARCH_LENGTH = 100
 MAX_QUANTITY = 999_999_999
 
 
@@ -51,8 +50,6 @@ def skus_by_name(context: RequestContext) -> list[str] | None:
     text = context.query_param("name")
     if text is None:
         return None
-    if len(text) > MAX_SEARCH_LENGTH or not text.isprintable():
-        return []
     return [encode_id(sku) for sku in context.services.runtime.queries.products.search(text, MAX_NAME_MATCHES)]
 
 

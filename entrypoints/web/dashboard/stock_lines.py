@@ -4,6 +4,7 @@ The preview's form holds the lines and a hash of their changes, so the server st
 delivery or transfer is one transaction. A count can take several, so an interrupted one lists what was recorded.
 """
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
@@ -60,8 +61,11 @@ def has_lines(context: RequestContext) -> bool:
     """Return whether the form has lines or a file instead of one SKU. Refuse a form that has both."""
     request = context.request
     is_filled = bool(request.files.get("file") or request.form.get("lines", "").strip())
-    if is_filled and request.form.get("quantity", "").strip():
+    has_quantity = bool(request.form.get("quantity", "").strip())
+    if is_filled and has_quantity:
         raise CommandRefused("enter either one SKU or many lines; clear this field or the lines", field="quantity")
+    if not (is_filled or has_quantity or request.form.get("sku")):
+        raise CommandRefused("enter a SKU and its units, or many lines", field="sku")
     return is_filled
 
 
@@ -110,7 +114,7 @@ class StockLines:
     def _text(self) -> str:
         """Return the file or else the pasted lines. Put them into the form, which the next page submits again."""
         request = self.context.request
-        text = request.form.get("lines", "").replace("\r\n", "\n").rstrip("\n") + "\n"
+        text = re.sub(r"\r\n?", "\n", request.form.get("lines", "")).rstrip("\n") + "\n"
         if upload := request.files.get("file"):
             if text.strip():
                 self.warnings.append("the file replaces the pasted lines")

@@ -99,7 +99,7 @@ def test_invalid_statement_or_count_reports_the_line(program: Program, tmp_path:
     assert "books.jsonl line 2: " in program.call("reconcile", "--statement", "books.jsonl").err
     (tmp_path / "books.jsonl").write_text("")
     result = program.call("reconcile", "--statement", "books.jsonl", "--count", "count.csv")
-    assert (result.code, "count.csv line 2: on_hand" in result.err) == (3, True)
+    assert (result.code, "count.csv line 2: quantity" in result.err) == (3, True)
 
 
 def test_a_count_alone_needs_no_gateway(program: Program, tmp_path: Path) -> None:

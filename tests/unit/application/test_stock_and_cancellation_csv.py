@@ -177,6 +177,7 @@ def pasted(text):
     [
         "CUP\t12\nPOT\t3\n",
         "CUP\t12\t\t\nPOT\t3\t\t\n",
+        "\tCUP\t12\n\tPOT\t3\n",
         "CUP 12\n  POT   3 \n",
         "CUP, 12\nPOT 3\n",
         "CUP;12,00\nPOT;3\n",

@@ -62,7 +62,7 @@ def ship_order(shop):
 
 
 def test_a_pasted_delivery_shows_names_changes_and_skipped_lines_and_is_booked_once(shop, staff):
-    lines = "cup\t4\r\nPOT\t2\r\ncup\t1\r\npot\t0\r\nTotal\t7"
+    lines = "cup\t4\r\nPOT\t2\rcup\t1\r\npot\t0\r\nTotal\t7"
     preview = review(staff, "receive", lines, delivery="D1")
     for expected in (
         "Add 5 units of 1 SKU at north",
@@ -127,6 +127,8 @@ def test_a_count_keeps_a_parcel_that_ships_during_its_review_even_if_it_is_uploa
     preview = review(staff, "count", file, packed_included="yes")
     assert "cup 48 50 → 48" in text(preview)
     ship_order(shop)
+    corrected = staff.confirm(staff.confirm(preview, edit="1"), lines="cup 48\npot 11")
+    assert "cup The stock on hand changes from 47 to 45 (since the count: -3 shipped)" in text(corrected)
     assert "Stock counted" in staff.follow(staff.confirm(preview))
     assert "were not booked again" in staff.follow(staff.confirm(preview))
     again = text(review(staff, "count", file, packed_included="yes"))
@@ -180,6 +182,7 @@ def test_lines_that_cannot_be_read_are_refused_with_the_reason(shop, staff):
     for lines, reason in (
         ("cup 1\n" * 1002, "the limit is 1,000 lines and 200 kB"),
         (b"x" * 200_001, "the limit is 1,000 lines and 200 kB"),
+        ("", "enter a SKU and its units, or many lines"),
         (b"PK\x03\x04", "save it as text"),
         (b"", "no line has a SKU and a quantity"),
         ("cup 1\npot two", "line 2: quantity must be a whole number"),
