@@ -85,8 +85,7 @@ class StockHandler:
         warehouse = part.stocked_warehouse()
         if warehouse and self.policy.setup_of(warehouse).untracked:
             raise CommandRefused(
-                f"the stock of {warehouse} is not tracked; add the SKU to its `skus` in the `warehouses` setting "
-                "instead",
+                f"the stock of {warehouse} is not tracked; add the SKU to that warehouse in the settings instead",
                 field="warehouse",
             )
 

@@ -172,8 +172,8 @@ class EditOrder(OrderCommand):
         packed = packing_notice(after, () if pending.lines else pending.units)  # added lines can join any parcel
         awaited = "the parcels have stopped"
         if edits.payment_must_wait(after):
-            awaited = "the risk check, any fraud hold and any custom step before `authorize` allow its payment"
-        return "; ".join(filter(None, (f"a worker applies the edit once {awaited}", packed)))
+            awaited = "the risk check, any fraud hold and any earlier custom step allow its payment"
+        return "; ".join(filter(None, (f"the edit takes effect once {awaited}", packed)))
 
     def _require_editable(self, view: OrderView) -> None:
         if self.revision not in {None, edits.revision(view)}:
@@ -238,7 +238,7 @@ class EditOrder(OrderCommand):
             due = format_money(Money(amount=edit.due, currency=total.currency))
             raise CommandRefused(
                 f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
-                "(--payment), or say how the shop has collected it (--paid-by)",
+                "or say how the shop has collected it",
                 field="payment",
             )
         is_checkout_payment = edit.token.startswith(context.policy.paid_before)

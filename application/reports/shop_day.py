@@ -1,12 +1,29 @@
-"""Query the figures of the shop's day. The query time depends on today's orders and the open ones, not on all orders."""
+"""Query the figures of the shop's day and its trend. The query time depends on recent and open orders, not on all."""
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, tzinfo
+from itertools import pairwise
 
-from orderwright.application.projections.query_interface import ReadModelRouter
+from orderwright.application.projections.query_interface import PeriodTotal, ReadModelRouter
 from orderwright.application.shipping.pick_list_pages import PickListFilter, PickListPages
 from orderwright.application.time_input import start_of_day
 from orderwright.domain.values import Money
+
+TREND_DAYS = 14
+HISTORY_REFRESH_MINUTES = 10
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Trend:
+    """The revenue per day in one currency, or without a currency the number of orders. The last day is today.
+
+    `earlier` is the total of the period before, up to the same time of its last day.
+    """
+
+    currency: str | None
+    by_day: dict[date, int]
+    earlier: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,11 +39,28 @@ class ShopDay:
     parcels_to_ship: int
     late_parcels: int
     backorders: int
+    trends: list[Trend]
 
 
-def shop_day(models: ReadModelRouter, pick_list: PickListPages, now: datetime, zone: tzinfo) -> ShopDay:
-    """Return the figures of the day in `zone` that contains `now`."""
-    day = now.astimezone(zone).date()
+History = list[list[PeriodTotal]]
+
+
+def history(models: ReadModelRouter, zone: tzinfo, now: datetime) -> History:
+    """Return the totals of the period before the trend, then those of each day of the trend except today."""
+    starts = [start_of_day(day, zone) for day in _trend_days(now.date())]
+    length = timedelta(days=TREND_DAYS)
+    periods = [(start_of_day(now.date() - 2 * length + timedelta(days=1), zone), now - length), *pairwise(starts)]
+    return models.query(lambda read: [read.period_totals(*period) for period in periods], models=["order_summary"])
+
+
+def shop_day(
+    models: ReadModelRouter, pick_list: PickListPages, now: datetime, zone: tzinfo, past: Callable[[datetime], History]
+) -> ShopDay:
+    """Return the figures of the day in `zone` that contains `now`. `past` is `history`, cached by its argument."""
+    local = now.astimezone(zone)
+    day = local.date()
+    minute = local.minute - local.minute % HISTORY_REFRESH_MINUTES
+    earlier, *days = past(local.replace(minute=minute, second=0, microsecond=0))
     start, end = start_of_day(day, zone), start_of_day(day + timedelta(days=1), zone)
     totals, backorders = models.query(
         lambda read: (read.period_totals(start, end), read.count_backordered()), models=["order_summary"]
@@ -39,4 +73,25 @@ def shop_day(models: ReadModelRouter, pick_list: PickListPages, now: datetime, z
         parcels_to_ship=to_ship,
         late_parcels=late,
         backorders=backorders,
+        trends=_trends(dict(zip(_trend_days(day), [*days, totals], strict=True)), earlier),
     )
+
+
+def _trend_days(today: date) -> list[date]:
+    return [today - timedelta(days=ago) for ago in reversed(range(TREND_DAYS))]
+
+
+def _trends(totals: dict[date, list[PeriodTotal]], earlier: list[PeriodTotal]) -> list[Trend]:
+    """Return the trend of the orders, then one for each currency with revenue in either period."""
+    currencies = sorted({row.currency for rows in (*totals.values(), earlier) for row in rows if row.revenue})
+    trends = []
+    for currency in (None, *currencies):
+        by_day = {day: _figure(rows, currency) for day, rows in totals.items()}
+        trends.append(Trend(currency=currency, by_day=by_day, earlier=_figure(earlier, currency)))
+    return trends
+
+
+def _figure(rows: Sequence[PeriodTotal], currency: str | None) -> int:
+    if currency is None:
+        return sum(row.orders for row in rows)
+    return sum(row.revenue or 0 for row in rows if row.currency == currency)

@@ -342,8 +342,7 @@ class ReceiveReturn(SettlingCommand):
         if bool(last.restocked) != self.restock or self.warehouse not in {"", last.warehouse}:
             raise CommandRefused(
                 f"return {self.number} was already received at {last.warehouse}, and its units were "
-                f"{'restocked' if last.restocked else 'written off'}; if that is wrong, correct the stock with "
-                "`orderwright stock adjust`"
+                f"{'restocked' if last.restocked else 'written off'}; if that is wrong, adjust the stock"
             )
 
     def _warehouse(self, view: OrderView) -> str:

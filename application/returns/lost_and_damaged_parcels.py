@@ -70,8 +70,8 @@ class ResolveParcel(SettlingCommand):
         require_bundles(view, self.lines, available, f"left to refund or reship in parcel {number}")
         if self.restock and problem is ParcelProblem.LOST:
             raise CommandRefused(
-                "lost goods cannot be restocked; repeat the request without the restock option. If the goods "
-                "are found later, record them with `orderwright returns receive`",
+                "lost goods cannot be restocked, so leave that option out. If the goods are found later, receive "
+                "them on this claim's return",
                 field="restock",
             )
         claim = returns.ClaimOpened(

@@ -345,8 +345,7 @@ class RecordDelivery(OrderCommand):
         if not self.correct:
             raise CommandRefused(
                 f"parcel {self.parcel} is already recorded as {recorded}; if that is wrong, repeat this report as a "
-                "correction. You can also send a replacement (`parcels reship`), refund the customer (`parcels "
-                "refund`) or record returned goods (`returns receive`)",
+                "correction. You can also reship or refund the parcel, or receive the returned goods",
                 field="correct",
             )
 

@@ -85,8 +85,7 @@ class LabelDocuments:
         """Return the label that was bought with this idempotency key."""
         if (label := self.files.get(key)) is None:
             raise CommandRefused(
-                "there is no label file: the carrier sent none, or it was deleted after the retention "
-                "period (the `label_retention_days` setting)"
+                "there is no label file: the carrier sent none, or it was deleted after the retention period"
             )
         if (customer_key := self.key_store.key(label.owner)) is None:
             raise CommandRefused("the label is no longer available, because the customer's personal data was erased")

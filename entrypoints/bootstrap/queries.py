@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.jobs import JobQuery
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.reconcile.reconciliation import ReconciliationQuery
-    from orderwright.application.reports.shop_day import ShopDay
+    from orderwright.application.reports.shop_day import History, ShopDay
     from orderwright.application.returns.queries import ReturnsQuery
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
@@ -153,7 +154,15 @@ class Queries:
     def shop_day(self) -> "ShopDay":
         from orderwright.application.reports.shop_day import shop_day
 
-        return shop_day(self._storage.read_models(), self.pick_list_pages, self.now(), self._settings.zone)
+        models = self._storage.read_models()
+        return shop_day(models, self.pick_list_pages, self.now(), self._settings.zone, self._shop_history)
+
+    @property
+    @once
+    def _shop_history(self) -> "Callable[[datetime], History]":
+        from orderwright.application.reports.shop_day import history
+
+        return lru_cache(maxsize=1)(partial(history, self._storage.read_models(), self._settings.zone))
 
     @property
     @once

@@ -4,6 +4,12 @@ from orderwright.application.ports.settings_store import StaleVersion
 from orderwright.domain import errors
 
 OK, FAILED, USAGE, REFUSED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 4, 5, 130
+_WITH_OPTIONS: dict[str | None, str] = {
+    "correct": "{}; --correct makes a correction",
+    "earlier_refunds": "--earlier-refunds: {}",
+    "payment": "payment: {} (see --payment and --paid-by)",
+}
+"""The CLI's options by the field of a refusal. The reason names none, because forms show it too."""
 
 
 class Usage(errors.OrderwrightError):
@@ -23,14 +29,12 @@ def exit_code(error: errors.OrderwrightError) -> int:
             return FAILED
 
 
-def error_message(error: BaseException) -> str:  # noqa: PLR0911 - one case per kind of error
+def error_message(error: BaseException) -> str:
     """Return the user-facing message for an error."""
     if isinstance(error, errors.StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
-    if isinstance(error, errors.CommandRefused) and error.field == "correct":
-        return f"{error.reason}; --correct makes a correction"
-    if isinstance(error, errors.CommandRefused) and error.field == "earlier_refunds":
-        return f"--earlier-refunds: {error.reason}"
+    if isinstance(error, errors.CommandRefused) and error.field in _WITH_OPTIONS:
+        return _WITH_OPTIONS[error.field].format(error.reason)
     if isinstance(error, OSError):
         prefix = f"{error.filename}: " if error.filename else ""
         return f"{prefix}{error.strerror or error}"

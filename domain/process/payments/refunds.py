@@ -124,7 +124,7 @@ def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
     if view.returns.link:
         raise CommandRefused(
             "this order is a free replacement and has no payment. To refund the customer, create a return for "
-            "this order. If the parcel was lost or damaged, use `parcels refund` instead. In both cases, the "
+            "this order. If the parcel was lost or damaged, refund the parcel instead. In both cases, the "
             f"refund comes from the payment of order {decode_id(view.paid_order_id())}"
         )
     if everything and view.returns.replaced(view.order_id):

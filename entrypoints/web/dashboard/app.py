@@ -99,7 +99,7 @@ class Dashboard:
         except Exception:
             reference = uuid4().hex[:12]
             log.exception("dashboard request failed", message_id=reference, path=builder.request.path)
-            message = f"Internal error. Search the server log for {reference}."
+            message = f"Internal error. Search the server log for {reference}, or tell your administrator."
             return builder.page(Page("error.html", {"error": message}, 500))
 
     def _dispatch(self, builder: ResponseBuilder) -> Response:
@@ -153,11 +153,11 @@ def _error_page(error: HTTPException | OrderwrightError) -> Page:
         case HTTPException():
             return Page("error.html", {"error": error.description or error.name}, error.code or 500)
         case Transient() | Misconfigured():
-            return Page(
-                "error.html",
-                {"error": f"{error}. Reload this page to try again safely, or run orderwright doctor for details."},
-                503,
+            log.warning("dashboard request failed", reason=str(error))
+            message = (
+                "The system is unavailable. It is safe to reload this page. If this lasts, tell your administrator."
             )
+            return Page("error.html", {"error": message}, 503)
         case _:
             return Page("error.html", {"error": str(error)}, 409)
 

@@ -160,6 +160,7 @@ _ACTORS = {
     "shop": "The shop",
     "import": "The shop",
 }
+_FIELDS = {"at": "Time", "scope": "Choice", "correct": "Correction", "weight_g": "Weight", "size_cm": "Size"}
 _KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
 
 
@@ -174,6 +175,14 @@ def actor_name(actor: str) -> str:
     if name and kind in {"web", "cli"}:
         return name
     return f"The API client {name}" if name and kind == "api" else _ACTORS.get(kind, actor)
+
+
+def field_label(key: str) -> str:
+    """Name a form's field in the summary of its errors: `line_1_sku` becomes "Line 1 SKU"."""
+    if " " in key:  # a stock command names the SKU and the warehouse instead
+        return key
+    words = _FIELDS.get(key) or re.sub("[-_.]", " ", key).capitalize()
+    return re.sub(r"(?i)\b(sku|id)(?=s?\b)", lambda match: match[0].upper(), words)
 
 
 def kind_label(kind: Kind) -> str:

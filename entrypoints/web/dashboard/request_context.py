@@ -28,7 +28,7 @@ class RequestContext:
         """Return whether the user asked for personal data. Raise `CommandRefused` if the role forbids it."""
         requested = self.query_param("reveal") is not None
         if requested and not self.has_role(Role.OPERATE):
-            raise CommandRefused("viewing personal data requires the `operate` role")
+            raise CommandRefused("viewing personal data requires the operate role")
         return requested
 
     def shows_personal_data(self) -> bool:

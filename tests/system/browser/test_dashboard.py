@@ -87,6 +87,7 @@ def test_bulk_retry_can_be_stopped_and_restarted(shop: DashboardServer, user: Da
         return int(count)
 
     shop.process_orders(*(f"MANY-{number}" for number in range(100)), behavior=WRONG_AMOUNT_AUTHORIZED, sku="CUP")
+    user.button("System").click()
     user.click_link("Dead letters")
     user.click_link("100 dead letters")
     user.fill("their gateway is fixed", "Reason")
@@ -114,7 +115,8 @@ def test_look_role_sees_orders_without_personal_data_or_actions(
 ) -> None:
     shop.process_orders("SEEN")
     sign_in(Role.LOOK)
-    assert "Users" not in user.text()
+    user.button("System").click()
+    assert "Users" not in user.wait_for_text("Pipeline")
     user.click_link("Orders")
     user.click_link("SEEN")
     user.wait_for_text("Viewing personal data requires the operate role.")
@@ -129,7 +131,8 @@ def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
     shop.process_orders("OURS")
     shop.process_orders("DIED", behavior=RISK_IS_DOWN)
     sign_in(Role.OPERATE)
-    assert "Users" not in user.text()
+    user.button("System").click()
+    assert "Users" not in user.wait_for_text("Pipeline")
     user.click_link("Orders")
     user.click_link("OURS")
     user.click_link("Show personal data")
@@ -138,6 +141,7 @@ def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
     user.fill("customer called", "Note")
     user.click_button("Hold the order")
     user.wait_for_text("The order is on hold.", "On hold (other) until an operator releases it.")
+    user.button("System").click()
     user.click_link("Dead letters")
     assert not user.button("Apply to all").is_enabled()
     assert ("web:operate", "order OURS") in shop.rows("SELECT who, what FROM web_openings")
@@ -148,8 +152,10 @@ def test_administer_role_sees_users_and_runs_bulk_actions(
 ) -> None:
     shop.process_orders("LOST", behavior=RISK_IS_DOWN)
     sign_in(Role.ADMINISTER)
+    user.button("System").click()
     user.click_link("Users")
     user.wait_for_text("administer administer")
+    user.button("System").click()
     user.click_link("Dead letters")
     user.fill("order=LOST", "Filter")
     user.click_button("Apply filter")
@@ -214,6 +220,15 @@ def test_the_navigation_of_a_phone_has_one_row_and_a_system_menu(phone: None, us
     user.button("System").click()
     user.click_link("Dead letters")
     user.wait_for_text("Failed jobs and unreadable messages.")
+
+
+def test_the_system_pages_are_one_menu_on_a_desktop(user: DashboardDriver) -> None:
+    assert "Pipeline" not in user.text()
+    user.tab_to("System")
+    user.keys(Keys.ENTER)
+    user.tab_to("Pipeline")
+    user.enter()
+    user.wait_for_text("Last hour")
 
 
 def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, user: DashboardDriver) -> None:

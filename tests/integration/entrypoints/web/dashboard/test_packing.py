@@ -191,4 +191,4 @@ def test_the_routes_that_warehouse_staff_can_use():
 def test_warehouse_staff_cannot_reveal_personal_data(packer):
     packer.submit()
     assert "Test Street" not in packer.browser.page("/order/o1").text
-    assert "requires the `operate` role" in packer.browser.page("/order/o1?reveal=1", 409).text
+    assert "requires the operate role" in packer.browser.page("/order/o1?reveal=1", 409).text

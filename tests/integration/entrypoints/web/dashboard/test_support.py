@@ -1,7 +1,7 @@
 """What support staff use in the dashboard: search, the shop's day, comments and the wording of an order."""
 
 import re
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from orderwright import Client, commands
 from orderwright.application.time_input import start_of_day
@@ -97,6 +97,42 @@ def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_da
         "Backorders 2": ["half", "held"],
     }
     assert "must be a currency code" in admin.page("/orders?revenue=%00", 409).text
+
+
+def test_the_trend_compares_two_weeks_by_the_shops_days_and_keeps_currencies_apart(
+    shop, database, make_dashboard, monkeypatch
+):
+    orders = {  # New York leaves daylight saving time on November 1
+        "today": ("2026-11-03 00:00-05", "EUR"),
+        "long-day": ("2026-11-01 23:59-05", "EUR"),
+        "yen": ("2026-11-01 00:00-04", "JPY"),
+        "first": ("2026-10-21 00:00-04", "EUR"),
+        "later-that-day": ("2026-10-20 12:01-04", "EUR"),
+        "earlier": ("2026-10-20 11:59-04", "EUR"),
+        "earliest": ("2026-10-07 00:00-04", "EUR"),
+        "too-old": ("2026-10-06 23:59-04", "EUR"),
+    }
+    shop.place(*reversed(orders))
+    catch_up(database)
+    for order_id, values in orders.items():
+        shop.store.sql(
+            "UPDATE order_summary_v1 SET placed_at = %s, currency = %s WHERE order_id = %s", *values, order_id
+        )
+    dashboard = make_dashboard(time_zone="America/New_York")
+    admin = Browser(dashboard).open_startup_link(dashboard)
+    queries = dashboard._services.runtime.queries
+    monkeypatch.setattr(queries, "now", lambda: datetime.fromisoformat("2026-11-03 17:00Z"))
+    page = " ".join(admin.page("/attention").text.split())
+    for text in (
+        "Orders 4 +100% against 2 in the 14 days before",
+        "Revenue in EUR €134.97 +50% against €89.98 in the 14 days before",
+        "Revenue in JPY ¥4,499 None in the 14 days before",
+        "Nov 3, 2026 1 €44.99 ¥0 Nov 2, 2026 0 €0.00 ¥0 Nov 1, 2026 2 €44.99 ¥4,499",
+    ):
+        assert text in page
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = '2026-11-03 12:00Z' WHERE order_id = 'first'")
+    by_day = list(queries.shop_day().trends[0].by_day.values())
+    assert (by_day[0], by_day[-1]) == (1, 2)  # past days come from the cache, and today does not
 
 
 def test_an_order_is_described_in_shop_words(shop, admin):
