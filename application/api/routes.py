@@ -17,21 +17,23 @@ from orderwright.application.api import (
 
 # The OpenAPI document follows this order. Four features appear twice to keep the order that was released.
 _TABLE = (
-    *submission.OPERATIONS,
-    *orders.QUERIES,
-    *shipping.QUERIES,
-    *returns.QUERIES,
-    *stock.QUERIES,
-    *events.OPERATIONS,
-    *orders.COMMANDS,
-    *returns.COMMANDS,
-    *shipping.COMMANDS,
-    *stock.COMMANDS,
-    *dead_letters.OPERATIONS,
-    *custom_steps.COMMANDS,
-    *bundles.OPERATIONS,
-    *stock.COUNT_AND_INCOMING_COMMANDS,
-    *stock.INCOMING_QUERIES,
+    ("Orders", submission.OPERATIONS),
+    ("Orders", orders.QUERIES),
+    ("Parcels", shipping.QUERIES),
+    ("Returns", returns.QUERIES),
+    ("Stock", stock.QUERIES),
+    ("Events", events.OPERATIONS),
+    ("Orders", orders.COMMANDS),
+    ("Returns", returns.COMMANDS),
+    ("Parcels", shipping.COMMANDS),
+    ("Stock", stock.COMMANDS),
+    ("Dead letters", dead_letters.OPERATIONS),
+    ("Custom steps", custom_steps.COMMANDS),
+    ("Bundles", bundles.OPERATIONS),
+    ("Stock", stock.COUNT_AND_INCOMING_COMMANDS),
+    ("Stock", stock.INCOMING_QUERIES),
 )
 
-OPERATIONS = {operation.name: operation for operation in _TABLE}
+OPERATIONS = {operation.name: operation for _, operations in _TABLE for operation in operations}
+RESOURCES = {operation.name: resource for resource, operations in _TABLE for operation in operations}
+"""The section of the API reference for each operation name."""

@@ -3,12 +3,16 @@
 import inspect
 
 from orderwright.application.api.operation import RAW_BODY, Operation
-from orderwright.application.api.routes import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS, RESOURCES
 from tools.reference.markdown import table
 
 
 def blocks() -> list[str]:
-    return [table(("Request", "Operation", "Scope", "Arguments", "Description"), map(_row, OPERATIONS.values()))]
+    sections = []
+    for resource in dict.fromkeys(RESOURCES.values()):
+        rows = [_row(operation) for name, operation in OPERATIONS.items() if RESOURCES[name] == resource]
+        sections += [f"### {resource}", table(("Request", "Operation", "Scope", "Arguments", "Description"), rows)]
+    return sections
 
 
 def _row(operation: Operation) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ import msgspec
 from orderwright.application.api import error_responses
 from orderwright.application.api.models import Document
 from orderwright.application.api.operation import BASE_PATH, Operation
-from orderwright.application.api.routes import OPERATIONS
+from orderwright.application.api.routes import OPERATIONS, RESOURCES
 from orderwright.application.api.submission import MAX_REQUEST_BYTES, SubmitResult
 from orderwright.application.outgoing_webhooks import event_types, message_builder
 from orderwright.application.outgoing_webhooks.events.base import payload_type
@@ -72,8 +72,7 @@ def openapi_document() -> Schema:
             "title": "Orderwright API",
             "version": "1",
             "description": "Amounts are integers in minor units. Percent-encode order IDs and SKUs in paths. Later "
-            "releases may add fields, statuses and event types, so ignore those that you do not know. Operations are "
-            "grouped by the scope that the token needs.",
+            "releases may add fields, statuses and event types, so ignore those that you do not know.",
         },
         "servers": [{"url": BASE_PATH}],
         "paths": paths,
@@ -92,7 +91,8 @@ def _operation(operation: Operation, references: Mapping[Any, Schema], schemas: 
         "operationId": operation.name,
         "summary": operation.name.replace("_", " ").capitalize(),
         "description": text,
-        "tags": [operation.scope.value],
+        "tags": [operation.scope.value],  # generated clients name their classes after the tags, so they must stay
+        "x-resource": RESOURCES[operation.name],
         "security": [{"token": [operation.scope.value]}],
         "parameters": [
             {

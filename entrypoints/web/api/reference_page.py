@@ -14,13 +14,18 @@ _PAGE = """<!doctype html>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="docs/swagger-ui.css">
 <main id="reference"><noscript>This page needs JavaScript. It shows <a href="openapi.json">openapi.json</a>.</noscript></main>
-<footer class="swagger-ui"><p class="wrapper">Shown with Swagger UI (<a href="docs/LICENSE">license</a>).</p></footer>
+<footer class="swagger-ui"><p class="wrapper"><a href="openapi.json">openapi.json</a>, shown with Swagger UI (<a href="docs/LICENSE">license</a>).</p></footer>
 <script src="docs/swagger-ui-bundle.js"></script>
 <script src="docs/start.js"></script>
 </html>
 """
-_START = """SwaggerUIBundle({
-  url: "openapi.json", dom_id: "#reference", deepLinking: true, validatorUrl: null, defaultModelsExpandDepth: 0,
+# Swagger UI groups by tag, and the document's tags are scopes. The page therefore changes its own copy.
+_START = """fetch("openapi.json").then(response => response.json()).then(spec => {
+  for (const operation of Object.values(spec.paths).flatMap(Object.values)) {
+    operation.summary += ` (scope: ${operation.tags[0]})`;
+    operation.tags = [operation["x-resource"]];
+  }
+  SwaggerUIBundle({ spec, dom_id: "#reference", deepLinking: true, validatorUrl: null, defaultModelsExpandDepth: 0 });
 });
 """
 _OWN_FILES = {"docs": _PAGE, "docs/start.js": _START}

@@ -8,10 +8,13 @@ from tests.kit.web.driver import DashboardDriver
 
 def test_the_reference_shows_operations_and_webhooks_and_sends_a_request(browser, database):
     with api_server(database) as api:
-        user = DashboardDriver(browser, f"{api.url}/api/v1/docs#/read/get_order")
+        user = DashboardDriver(browser, f"{api.url}/api/v1/docs#/Orders/get_order")
         browser.get_log("browser")
         user.start()
         user.wait_for_text("Orderwright API", "Cancel order", "parcel.shipped", "payment_status")
+        orders = browser.find_element(By.XPATH, "//*[@data-tag='Orders']/..").text
+        assert all(text in orders for text in ("Submit order (scope: submit)", "List orders (scope: read)"))
+        assert api.send("GET", "/openapi.json").json()["paths"]["/orders"]["get"]["tags"] == ["read"]
         loaded = browser.execute_script("return performance.getEntriesByType('resource').map(entry => entry.name)")
         assert {url.partition("/api/v1/")[0] for url in loaded} == {api.url}
         user.click_button("Authorize")
