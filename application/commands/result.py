@@ -1,6 +1,6 @@
 """The result of a command: its status and its effect on money and goods."""
 
-from dataclasses import dataclass, field
+from dataclasses import MISSING, dataclass, field, fields
 from datetime import date
 from enum import StrEnum
 
@@ -155,6 +155,9 @@ class Effect(_Summary):
     """The revision of the order on which an edit is based."""
     incoming: tuple[IncomingChange, ...] = ()
 
+    def __repr__(self) -> str:
+        return _repr_without_defaults(self)
+
     def _summary(self, times: str) -> str:
         """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
         amounts = {
@@ -236,8 +239,20 @@ class CommandResult:
     def __bool__(self) -> bool:
         return self.applied
 
+    def __repr__(self) -> str:
+        return _repr_without_defaults(self)
+
 
 def require_effect(effect: Effect, expected: Effect | None) -> None:
     """Raise `EffectChanged` if the caller expects another effect."""
     if expected is not None and effect != expected:
         raise EffectChanged
+
+
+def _repr_without_defaults(value: Effect | CommandResult) -> str:
+    filled = []
+    for item in fields(value):
+        default = item.default if item.default_factory is MISSING else item.default_factory()
+        if getattr(value, item.name) != default:
+            filled.append(f"{item.name}={getattr(value, item.name)!r}")
+    return f"{type(value).__name__}({', '.join(filled)})"
