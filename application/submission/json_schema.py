@@ -23,12 +23,13 @@ _DESCRIPTION = (
 _EXAMPLE: dict[str, Any] = {
     "order_id": "SHOP-2026-000123",
     "customer_id": "C-4711",
+    "email": "customer@example.com",
     "currency": "EUR",
     "lines": [{"sku": "TEA-500", "name": "Tea, 500 g", "quantity": 2, "amount": 2590}],
     "shipping": 490,
     "total": 3080,
     "ship_to": {
-        "name": "Ada Byron",
+        "name": "Example Customer",
         "street": "12 St James's Square",
         "city": "London",
         "postal_code": "SW1Y 4JH",

@@ -34,11 +34,12 @@ REPORT_INTERVAL_S = 5.0
 SAMPLE_ORDER = {
     "order_id": "SAMPLE-1",
     "currency": "EUR",
-    "lines": [{"sku": "CUP-BLUE", "quantity": 2, "amount": 1990}],
+    "lines": [{"sku": "CUP-BLUE", "name": "Blue cup", "quantity": 2, "amount": 1990}],
     "shipping": 490,
     "total": 2480,
+    "email": "customer@example.com",
     "ship_to": {
-        "name": "Ada Lovelace",
+        "name": "Example Customer",
         "street": "Torstraße 1",
         "postal_code": "10119",
         "city": "Berlin",

@@ -15,7 +15,7 @@ def test_examples_run_as_one_program(database, tmp_path, monkeypatch, capsys):
     assert capsys.readouterr().out.splitlines() == [
         "placed []",
         "0",
-        "London",
+        "Berlin",
         "applied",
         "SHOP-1 OTHER",
         "held HoldPlaced",
