@@ -105,8 +105,8 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
     if owed:
         why = f"funds are still authorized for closed orders: {_format_orders([order.order_id for order in owed])}"
         fix = (
-            f"find the payment with `orderwright orders show {shell_quote_id(owed[0].order_id)}`, then void "
-            "the authorization at the gateway"
+            f"find the payment with `orderwright orders show {shell_quote_id(owed[0].order_id)} --json`, then "
+            "void the authorization at the gateway"
         )
         return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
     if held:

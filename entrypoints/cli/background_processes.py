@@ -87,11 +87,9 @@ def serve(
 def worker(
     cli: Cli,
     steps: Annotated[
-        str,
-        typer.Option(
-            help="comma-separated order processing steps that this worker runs, such as capture,label (default: all)"
-        ),
-    ] = "",
+        list[str] | None,
+        typer.Option(help="steps that this worker runs, comma-separated or repeated: capture,label (default: all)"),
+    ] = None,
     name: Annotated[
         str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")
     ] = None,
@@ -99,7 +97,7 @@ def worker(
     with_parent: WithParent = False,
 ) -> int:
     """Process orders: claim due jobs, call external services and store the resulting events."""
-    selected_steps = _parse_steps(steps)
+    selected_steps = _parse_steps(",".join(steps or ()))
     from orderwright.entrypoints.bootstrap import processes
 
     return serve(

@@ -22,6 +22,7 @@ def doctor(
             help="also read the whole event log and check that the data derived from it matches the events",
         ),
     ] = False,
+    show_all: Annotated[bool, typer.Option("--all", help="also show the checks that passed")] = False,
 ) -> int:
     """Check the installation for problems, and show what each problem puts at risk and how to fix it.
 
@@ -34,10 +35,14 @@ def doctor(
     cli.use_dev_simulator()
     with cli.runtime() as runtime, progress("reading events") as show:
         findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
+    problems = [finding for finding in findings if finding.state != "ok"]
     if cli.output_format == "table":
+        verdict = f"{len(problems)} of {len(findings)} checks found a problem" if problems else "All checks passed"
+        print(f"{verdict}." if show_all else f"{verdict}. To see every check, add --all.")
         findings = [
             replace(finding, check=check_title(finding.check), promise=guarantee_title(finding.promise))
-            for finding in findings
+            for finding in (findings if show_all else problems)
         ]
-    cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
-    return FAILED if any(finding.state == "fail" for finding in findings) else 0
+    if findings:
+        cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
+    return FAILED if any(finding.state == "fail" for finding in problems) else 0

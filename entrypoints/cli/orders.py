@@ -22,8 +22,7 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
-    from orderwright.application.orders.order_detail import OrderEvent
-    from orderwright.application.queries.point_in_time import AsOf
+    from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
     from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -121,34 +120,48 @@ def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> N
 
 
 @command(app, "show", data=True)
-def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
-    """Show an order's status, events and pending jobs."""
+def show(
+    cli: Cli,
+    order_id: OrderId,
+    as_of: AsOfOption = None,
+    *,
+    show_all: Annotated[bool, typer.Option("--all", help="also show empty fields, events and pending jobs")] = False,
+) -> None:
+    """Show what an order is waiting for, and its amounts, lines and parcels."""
+    from orderwright.application.diagnostics.logs import printable
+
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        order = _load_order(runtime, parse_id(order_id, "ORDER"), cutoff)
-        formatted = _format_amounts(order)
+        detail = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True, as_of=cutoff)
+        order = _order_row(runtime, detail)
     if cli.output_format != "table":
         cli.object(order)
         return
-    placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
-    details = format_details(placed, lambda amount: format_money(amount, order["currency"]))
-    amounts = list(_AMOUNT_FIELDS)
-    if order["paid_at_checkout"]:
-        formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
-        amounts.insert(1, "paid_at_checkout")
-    formatted |= _format_states(order)
-    status = {"status": status_name(order["stage"]), "summary": order["why"]}
-    if order["stalled"]:
-        status["stalled"] = order["stalled"]
-    fields = ("order_id", "customer_id", *_STATUS_FIELDS, *amounts, "placed_at")
-    cli.object(status | {key: formatted[key] for key in fields} | details)
-    for title, key, columns in _SECTIONS:
-        if formatted[key]:
-            print(f"\n{title}")
-            cli.rows(formatted[key], [*columns, *_optional_columns(order)] if key == "lines" else columns)
+    print(printable(f"{order['order_id']}: {order['why']}"))
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(order["attention"])
+    print()
+    formatted = _format_amounts(order) | _format_states(order) | {"refunds": _refund_rows(detail)}
+    formatted["status"] = status_name(order["stage"])
+    formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
+    fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
+    placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
+    cli.object(fields | format_details(placed, lambda amount: format_money(amount, order["currency"])))
+    for title, key, columns in (*_SECTIONS, *_DETAIL_SECTIONS) if show_all else _SECTIONS:
+        if formatted[key]:
+            print(f"\n{title}")
+            cli.rows(formatted[key], [*columns, *_optional_columns(order)] if key == "lines" else columns)
+
+
+def _refund_rows(order: "OrderDetail") -> list[dict[str, Any]]:
+    rows = []
+    for number, refund in sorted(order.view.payment.refunds.items()):
+        states = sorted({share.state for share in refund.shares.values()})
+        rows.append(
+            {"number": number, "amount": format_money(refund.amount(), order.summary.currency), "state": states}
+        )
+    return rows
 
 
 def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
@@ -168,28 +181,31 @@ def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:
         yield "edited"
 
 
-_STATUS_FIELDS = ("outcome", "payment", "fulfillment", "holds")
+_STATUS_FIELDS = ("status", "stalled", "outcome", "payment", "fulfillment", "holds")
 _AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
+_SHOWN_FIELDS = (*_STATUS_FIELDS, *_AMOUNT_FIELDS, "paid_at_checkout", "placed_at", "customer_id")
 _SECTIONS = (
     ("HOLDS", "hold_details", ["name", "reason", "by", "placed_at", "until", "rule_reason"]),
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
     ("BUNDLE COMPONENTS", "components", ["number", "bundle", "sku", "quantity", "amount", "name"]),
     ("EDITS", "edits", ["number", "status", "removed", "added", "second_payment", "reason"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
+    ("REFUNDS", "refunds", ["number", "amount", "state"]),
     ("CUSTOM STEPS", "steps", ["name", "before", "parcel", "status", "started_at", "deadline", "reason"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
+)
+_DETAIL_SECTIONS = (
     ("EVENTS", "events", ["position", "at", "stream", "type", "summary"]),
     ("PENDING JOBS", "runs", ["step", "part", "ordinal", "state", "attempts", "due_at", "last_error"]),
 )
 
 
-def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
+def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
     from orderwright.domain.process.edits.rules import revision
 
-    order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     edited = line_changes(order.view)
     texts, _ = order_texts(order.view, runtime.queries.order_detail.keys())
@@ -266,11 +282,17 @@ def _note_row(event: dict[str, Any]) -> dict[str, Any]:
 
 
 @command(app, "timeline", data=True)
-def timeline(cli: Cli, order_id: OrderId) -> None:
+def timeline(
+    cli: Cli,
+    order_id: OrderId,
+    *,
+    show_all: Annotated[bool, typer.Option("--all", help="also show each event's stream and version")] = False,
+) -> None:
     """List an order's events chronologically."""
     with cli.runtime() as runtime:
-        events = _load_order(runtime, parse_id(order_id, "ORDER"))["events"]
-    cli.rows(events, ["position", "at", "stream", "version", "type", "summary", "actor"])
+        events = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True).events
+    storage = ["stream", "version"] if show_all else []
+    cli.rows(map(_event_row, events), ["position", "at", *storage, "type", "summary", "actor"])
 
 
 def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> dict[str, Any]:

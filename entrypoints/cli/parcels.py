@@ -56,7 +56,8 @@ def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
     if for_table:
         goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
         service = entry.service + (", paper customs form" if entry.paper_forms else "")
-        return {**row, "goods": goods, "to": _address(entry.to), "service": service, "special": _special(entry)}
+        cells = {"goods": goods, "to": _address(entry.to), "service": service, "special": _special(entry)}
+        return row | cells | {"due": entry.due}
     items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
     to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
     bundles = [

@@ -21,18 +21,7 @@ from orderwright.entrypoints.cli.write_command_options import DryRun, Key, check
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
 
-COLUMNS = [
-    "warehouse",
-    "sku",
-    "on_hand",
-    "allocated",
-    "backordered",
-    "available",
-    "received",
-    "shipped",
-    "incoming",
-    "in_transit",
-]
+COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
 
@@ -210,6 +199,10 @@ def show(
     warehouse: Annotated[str | None, typer.Option(help="show only the stock in this warehouse")] = None,
     at_least: MinPosition = 0,
     as_of: AsOfOption = None,
+    *,
+    show_all: Annotated[
+        bool, typer.Option("--all", help="also show the units in transit, received and shipped")
+    ] = False,
 ) -> None:
     """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
     from orderwright.application.bundles.stock import bundle_levels
@@ -226,4 +219,5 @@ def show(
         else:
             rows = list(stock_as_of(runtime.queries.event_log, cutoff, sku=encoded_sku, warehouse=warehouse))
     empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
-    cli.rows(map(asdict, rows), COLUMNS, empty=empty)
+    details = ["in_transit", "received", "shipped"] if show_all else []
+    cli.rows(map(asdict, rows), [*COLUMNS, *details], empty=empty)

@@ -7,6 +7,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from orderwright.application.queries.display_formatting import counted, format_money, spaced
 from orderwright.entrypoints.cli.command_decorator import Cli
 
 if TYPE_CHECKING:
@@ -22,8 +23,11 @@ ProgressCallback = Callable[["SubmitReport"], None]
 def print_report(cli: Cli, report: "SubmitReport", rejects: Path | None, *, imported: bool) -> None:
     """Print the problems and the counts. An imported shop export has additional counts."""
     print_problems(cli, report, rejects)
+    if cli.output_format == "table":
+        print(_sentence(report, accepted="accepted"))
+        return
     names = ("read", "accepted", "already_known", "differing", "refused", "unknown")
-    extra = {"skipped": _skipped(cli, report), "flagged": report.flagged} if imported else {}
+    extra = {"skipped": dict(sorted(report.skipped.items())), "flagged": report.flagged} if imported else {}
     cli.object({name: getattr(report, name) for name in names} | extra)
 
 
@@ -33,17 +37,15 @@ def print_preview(cli: Cli, preview: "Preview", rejects: Path | None) -> None:
 
     report = preview.report
     print_problems(cli, report, rejects)
-    counts = {
-        "read": report.read,
-        "valid": report.accepted,
-        "refused": report.refused,
-        "skipped": _skipped(cli, report),
-    }
     if cli.output_format == "table":
         for order in preview.first_orders:
             print(*map(printable, _describe(order)), "", sep="\n")
-        cli.object({**counts, "totals": ", ".join(_money(total, code) for code, total in preview.totals.items())})
+        print(_sentence(report, accepted="valid"))
+        if preview.totals:
+            print(f"Total: {', '.join(format_money(total, code) for code, total in preview.totals.items())}")
     else:
+        skipped = dict(sorted(report.skipped.items()))
+        counts = {"read": report.read, "valid": report.accepted, "refused": report.refused, "skipped": skipped}
         cli.object({**counts, "totals": preview.totals, "first_orders": preview.first_orders})
     cli.echo("dry run: nothing was stored, and Orderwright did not check whether these orders were already submitted")
 
@@ -84,11 +86,22 @@ def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
         cli.echo(f"interrupted: {report.accepted} orders were accepted; submit the file again to continue")
 
 
-def _skipped(cli: Cli, report: "SubmitReport") -> object:
-    counts = dict(sorted(report.skipped.items()))
-    if cli.output_format != "table":
-        return counts
-    return ", ".join(f"{count} {reason.replace('_', ' ')}" for reason, count in counts.items()) or 0
+def _sentence(report: "SubmitReport", *, accepted: str) -> str:
+    """Name only the outcomes that occurred, such as `2 orders were accepted, 1 was rejected`."""
+    outcomes = {
+        accepted: report.accepted,
+        "already submitted": report.already_known,
+        "rejected": report.refused + report.differing,
+        "not confirmed": report.unknown,
+        **{f"skipped ({spaced(reason)})": count for reason, count in sorted(report.skipped.items())},
+    }
+    parts: list[str] = []
+    for outcome, count in outcomes.items():
+        if count:
+            subject = count if parts else counted(count, "order")
+            parts.append(f"{subject} {'was' if count == 1 else 'were'} {outcome}")
+    flagged = f" Orderwright flagged {counted(report.flagged, 'change')} in the shop." if report.flagged else ""
+    return f"{', '.join(parts) or f'No order was {accepted}'}.{flagged}"
 
 
 def _describe(order: Mapping[str, Any]) -> list[str]:
@@ -103,15 +116,8 @@ def _describe(order: Mapping[str, Any]) -> list[str]:
     return [
         f"{order['order_id']}  {order.get('service', 'standard')}  {order.get('ordered_at', '')}".rstrip(),
         f"  to {', '.join(address.values())}" if address else "  no shipping address",
-        *(f"  {label:44} {_money(amount, currency):>16}" for label, amount in amounts),
+        *(f"  {label:44} {format_money(amount, currency):>16}" for label, amount in amounts),
     ]
-
-
-def _money(amount: int, currency: str) -> str:
-    from orderwright.domain.money_formatting import format_money
-    from orderwright.domain.values import Money
-
-    return format_money(Money(amount=amount, currency=currency))
 
 
 def _format_rejection(line: "RejectedLine") -> str:

@@ -22,7 +22,7 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
     (start, send), port = PAGE.blocks("sh"), str(reserve_port())
     start = start.strip()
     wait = "until curl -sf http://127.0.0.1:8080/healthz; do sleep 0.1; done"
-    script = f"{start} &\n{wait}\n{send}\norderwright doctor || true".replace("8080", port)
+    script = f"{start} &\n{wait}\n{send}\norderwright doctor --all || true".replace("8080", port)
     result = run_script(
         script,
         tmp_path,

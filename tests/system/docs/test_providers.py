@@ -87,7 +87,7 @@ def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, 
         assert connection.execute(STRIPE.span("UPDATE installation")).rowcount == 1
     with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):
         await_that(lambda: program.call("reconcile").code == 0, interval_s=0.2)
-        assert "test mode" in program.call("doctor").out
+        assert "test mode" in program.call("doctor", "--all").out
 
 
 def both_orders_read_the_payment_first(account):

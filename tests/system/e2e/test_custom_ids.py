@@ -39,7 +39,7 @@ def test_orders_with_special_characters_in_ids_are_fulfilled(
 
     shown = program.call("orders", "show", "A", "--json").json()
     assert {event["stream"] for event in shown["events"]} == {"order-A", "payment-A", "process-A", "fulfillment-A+1"}
-    assert "fulfillment-#2047+1" in program.call("orders", "show", "#2047").out
+    assert "fulfillment-#2047+1" in program.call("orders", "show", "#2047", "--all").out
     assert "1 x PO EARTH 12 from MAIN" in program.call("orders", "timeline", "2026/0815").out
     assert "there is no order #2048" in program.call("orders", "show", "#2048").err
 

@@ -75,7 +75,7 @@ def test_erasure_removes_personal_data_and_keeps_records_consistent(
     logs = b"".join(role.log.read_bytes() for role in roles)
     erasure_log = (tmp_path / ".orderwright" / "forgotten.jsonl").read_bytes()
     assert find_leaks(dump(database) + exported.encode() + logs + erasure_log) == []
-    assert "already_known  2" in program.call("submit", "o.jsonl").out
+    assert "2 orders were already submitted." in program.call("submit", "o.jsonl").out
     _assert_consistent(program, simulator)
 
 

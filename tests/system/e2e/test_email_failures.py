@@ -46,7 +46,7 @@ def test_failed_email_is_shown_in_the_timeline(reply, attempts, shown, tmp_path,
     with smtp_server({"DATA": reply}) as mail, sending_confirmations(tmp_path, database, mail) as program:
         await_that(lambda: len(mail.ehlo_hostnames) >= attempts)
         await_that(lambda: attempts == 1 or "notify" in program.call("dlq", "list", "--json").out)
-        await_that(lambda: shown in program.call("orders", "show", "A-0").out)
+        await_that(lambda: shown in program.call("orders", "show", "A-0", "--all").out)
         assert len(mail.ehlo_hostnames) == attempts
 
 

@@ -110,11 +110,13 @@ def test_event_data_decodes_ids_but_not_free_text(shop: PostgresPipeline, databa
 
 def test_show_explains_what_the_order_is_waiting_for(shop: PostgresPipeline, database: str) -> None:
     shop.place("A-1")
-    status, summary, *_ = (line.split(maxsplit=1) for line in call(database, "show", "A-1").stdout.splitlines())
-    assert (status, summary) == (
-        ["status", "placed"],
-        ["summary", "Queued: the next free worker will assess the fraud risk."],
-    )
+    shown = call(database, "show", "A-1").stdout
+    assert shown.splitlines()[0] == "A-1: Queued: the next free worker will assess the fraud risk."
+    details = {"part", "ordinal", "stream", "OrderPlaced", "refunded"}
+    assert details.isdisjoint(shown.split())
+    assert details <= set(call(database, "show", "A-1", "--all").stdout.split())
+    assert "stream" not in call(database, "timeline", "A-1").stdout
+    assert "order-A-1" in call(database, "timeline", "A-1", "--all").stdout
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
     assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
     result = json.loads(call(database, "show", "A-1", "--json").stdout)

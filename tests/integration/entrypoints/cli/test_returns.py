@@ -56,7 +56,7 @@ def test_a_return_a_reshipment_and_its_refund_are_listed(shop, cli, database):
     assert json.loads(cli("returns list --status requested --json").stdout) == rows[:1]
     assert "EUR 2.33" in cli("returns list --order o1").output
     assert "returns approve o1 3" in cli("attention list").output
-    assert "replacement for return 2 of order o1" in cli("orders show #7").output
+    assert "replacement for return 2 of order o1" in cli("orders show #7 --all").output
 
 
 def test_requests_are_reviewed_and_a_cancelled_return_has_no_label(cli):

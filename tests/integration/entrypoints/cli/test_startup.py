@@ -44,7 +44,7 @@ def test_orders_show_imports_nothing_that_only_other_commands_need(shop, databas
         check=True,
     )
     *output, modules = result.stdout.splitlines()
-    assert "EVENTS" in output
+    assert "LINES" in output
     assert set(UNUSED) & set(modules.split()) == set()
 
 
