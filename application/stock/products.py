@@ -23,6 +23,7 @@ from orderwright.domain.order.editing import with_names
 from orderwright.domain.process import OrderView
 
 MAX_NEAREST_MATCHES = 50
+_MAX_SEARCH_LENGTH = 200
 _ROWS_PER_SKU = 10  # a SKU has a row in each warehouse
 _SKU_CHARACTERS = string.ascii_lowercase + string.digits + "-_."
 
@@ -67,7 +68,7 @@ class ProductQuery:
 
     def search(self, text: str, limit: int) -> list[str]:
         """Return the SKUs that start with the text, then those whose name has all its words. Case does not matter."""
-        if not text.isprintable() or len(text) > MAX_ID_LENGTH:
+        if not text.isprintable() or len(text) > _MAX_SEARCH_LENGTH:
             return []
         models = self.stock.models.on_primary()
         stored = {sku for start in {text, text.upper()} for sku in self._similar(start, (), limit * _ROWS_PER_SKU)}

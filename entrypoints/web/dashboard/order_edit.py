@@ -20,6 +20,7 @@ from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_co
 from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, parse_id, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import form_lines
+from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.route_types import action_routes
 
@@ -34,7 +35,7 @@ _CHANGED = (
 
 def form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the order's unshipped lines, with the revision on which the edit will be based."""
-    order = context.services.runtime.queries.order_detail.get(parse_id(order_id))
+    order = with_names(context, context.services.runtime.queries.order_detail.get(parse_id(order_id)))
     view = order.view
     data = {
         "order_id": order_id,

@@ -1,8 +1,11 @@
-"""The dashboard's SKU fields: suggestions while the user types, and the check for unknown SKUs."""
+"""Products in the dashboard's forms: their names, suggestions while the user types, and the check for unknown SKUs."""
+
+from dataclasses import replace
 
 import orjson
 from werkzeug import Response
 
+from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext
@@ -18,6 +21,12 @@ def suggestions(context: RequestContext) -> Response:
     text = context.query_param("text")
     products = context.services.runtime.queries.products.suggest(text, MAX_SUGGESTIONS) if text else []
     return Response(orjson.dumps([product._asdict() for product in products]), mimetype="application/json")
+
+
+def with_names(context: RequestContext, order: OrderDetail) -> OrderDetail:
+    """Return the order with product names for the lines that have none."""
+    [view] = context.services.runtime.queries.products.named([order.view])
+    return replace(order, view=view)
 
 
 def require_known_skus(context: RequestContext) -> None:

@@ -26,6 +26,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 )
 from orderwright.entrypoints.web.dashboard.formatting import money, verbatim
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
+from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -60,7 +61,7 @@ def index(context: RequestContext) -> Page:
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action. `number` identifies a return or, for `resolve_parcel`, a parcel."""
     runtime, handler = context.services.runtime, context.services.handler
-    order = runtime.queries.order_detail.get(parse_id(order_id))
+    order = with_names(context, runtime.queries.order_detail.get(parse_id(order_id)))
     view, window = order.view, handler.policy.return_window
     paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
     unbilled = name == "create_return" and _is_unbilled(context.request, view)

@@ -26,7 +26,7 @@ class ParsedPage(HTMLParser):
         is_unchecked = attributes.get("type") in {"radio", "checkbox"} and "checked" not in attributes
         is_fallback = attributes.get("type") == "hidden" and (name or "").startswith("accepted:")
         if is_fallback:  # the server reads the first value, which is that of a checked box before it
-            self.forms[-1][1].setdefault(name or "", "")
+            self.forms[-1][1].setdefault(name or "", attributes.get("value") or "")
         elif tag == "input" and name and not is_unchecked:
             self.forms[-1][1][name] = attributes.get("value") or ""
         if tag == "select":

@@ -12,9 +12,15 @@ from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive, order_placed_request
-from tests.kit.web.browser import ParsedPage
+from tests.kit.web.browser import Browser, ParsedPage
 
 LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7"}
+
+
+@pytest.fixture
+def admin(make_dashboard):
+    dashboard = make_dashboard(products={sku: {} for sku in ("lid", "mug", "vase")})
+    return Browser(dashboard).open_startup_link(dashboard)
 
 
 @pytest.fixture

@@ -177,7 +177,7 @@ def test_the_routes_that_warehouse_staff_can_use():
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
         *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
-        *("today", "search_help"),
+        *("today", "search_help", "products"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
     actions += ("expect", "change_incoming", "cancel_incoming")
