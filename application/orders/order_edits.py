@@ -1,7 +1,7 @@
 """Describe an order's edits, and what they did to its lines, for the CLI and the dashboard."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -10,7 +10,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, OrderLine, Units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,14 +27,16 @@ class EditSummary:
     at: datetime
 
 
-def edit_summaries(view: OrderView) -> list[EditSummary]:
-    """Return the order's edits, oldest first."""
+def edit_summaries(view: OrderView, *, with_names: bool = False) -> list[EditSummary]:
+    """Return the order's edits, oldest first. `with_names` puts each product's name before its SKU."""
+    added = [line for edit in view.order.edits for line in edit.request.ordered_lines()]
+    names = {line.sku: line.name for line in (*added, *view.placed.lines_by_number().values()) if with_names}
     return [
         EditSummary(
             number=edit.request.number,
             status=edit.status,
-            removed=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in _removed(view, edit)),
-            added=", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in edit.request.ordered_lines()),
+            removed=_listed(_removed(view, edit), names),
+            added=_listed(edit.request.ordered_lines(), names),
             second_payment=_second_payment(view, edit),
             reason=edit.refusal.explanation() if edit.refusal else "",
             by=edit.request.by,
@@ -68,6 +70,15 @@ def line_changes(view: OrderView) -> dict[int, str]:
             verb = "removed" if not_replaced[submitted[units.line]] > 0 else "replaced"
             changes[units.line].append(f"{units.quantity} {verb} by edit {request.number}")
     return {number: ", ".join(texts) for number, texts in changes.items()}
+
+
+def _listed(items: Iterable[Units | OrderLine], names: Mapping[str, str]) -> str:
+    texts = []
+    for item in items:
+        sku = decode_id(item.sku)
+        product = f"{names[item.sku]} ({sku})" if names.get(item.sku) else sku
+        texts.append(f"{item.quantity} x {product}")
+    return ", ".join(texts)
 
 
 def _removed(view: OrderView, edit: Edit) -> tuple[Units, ...]:

@@ -14,6 +14,7 @@ from orderwright.application.queries.display_formatting import (
     spaced,
 )
 from orderwright.domain.bundles import as_ordered
+from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.jobs import JobRow, Step
@@ -43,8 +44,8 @@ class OrderState(Protocol):
 class BlockingReason:
     """An order's status message.
 
-    `tone` is "stuck" (needs an operator), "waits", "moves" or "ended". `detail` adds context such as the last error. If
-    `at` is set, the caller appends it to the message in the reader's time zone.
+    `tone` is "stuck" (needs an operator), "waits" (delayed by a fault), "moves" (normal progress) or "ended". `detail`
+    adds context such as the last error. If `at` is set, the caller appends it to the message in the reader's time zone.
     """
 
     tone: str
@@ -87,15 +88,21 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
         or _waiting(order, jobs, now, backorder)
     )
     if returns and order.outcome and status.tone == "ended":
-        return BlockingReason("ended", f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}")
+        message = f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}"
+        return BlockingReason("ended", message, for_staff=returns)
     return status
 
 
 def describe_outcome(outcome: str, parcels: Sequence[dict[str, Any]]) -> str:
     """Return an outcome as display text. `partially_delivered` also covers orders whose parcels all arrived."""
-    if outcome == "partially_delivered" and not any(parcel["state"] in {"lost", "returned"} for parcel in parcels):
+    if outcome == "partially_delivered" and not has_undelivered(parcels):
         return "delivered, except for the cancelled units"
     return spaced(outcome)
+
+
+def has_undelivered(parcels: Sequence[dict[str, Any]]) -> bool:
+    """Return whether a parcel was lost or went back to the sender."""
+    return any(parcel["state"] in {"lost", "returned"} for parcel in parcels)
 
 
 def describe_holds(view: OrderView) -> BlockingReason | None:
@@ -119,9 +126,10 @@ def describe_custom_steps(view: OrderView) -> BlockingReason | None:
     for status, outcome in (("refused", "was refused"), ("timed_out", "timed out")):
         if task := next((task for task in tasks(view) if task.run.status == status), None):
             message = f"The step {task.label} {outcome}. An operator must retry, complete or skip it."
-            return BlockingReason("stuck", message, task.run.reason)
+            return BlockingReason("stuck", message, task.run.reason, for_staff=_in_words(message))
     waiting = [task.label for task in tasks(view) if task.run.status == "waiting"]
-    return BlockingReason("waits", f"Waiting for the step {' and the step '.join(waiting)}.") if waiting else None
+    message = f"Waiting for the step {' and the step '.join(waiting)}."
+    return BlockingReason("moves", message, for_staff=_in_words(message)) if waiting else None
 
 
 def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | None:
@@ -138,7 +146,9 @@ def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | No
     elif promise.lines:
         dates = ", ".join(f"line {number} on {day}" for number, day in sorted(promise.lines.items()))
         message += f" Stock is expected for {dates}; the rest has no date."
-    return BlockingReason("waits", message)
+    is_complete = view.order.placed.policy is ShippingPolicy.COMPLETE
+    for_staff = "Waiting for stock. All items will ship together." if is_complete else "Waiting for stock."
+    return BlockingReason("moves", message, for_staff=for_staff)
 
 
 def describe_open_returns(view: OrderView) -> str:
@@ -160,10 +170,9 @@ def _stuck(
 ) -> BlockingReason | None:
     """Return the status of an order that cannot continue without an operator, or None."""
     if dead := next((job for job in jobs if job.state == "dead"), None):
-        start = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review"
-        return BlockingReason(
-            "stuck", f"{start} the dead letter.", dead.last_error or "", for_staff=f"{start} the failure."
-        )
+        message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
+        for_staff = f"Orderwright could not {_in_words(_step(dead))}, and has stopped trying."
+        return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
     if unpaid:
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
@@ -191,7 +200,8 @@ def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
             attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
             doing = f"trying to {_step(job)}{attempt}."
             message = f"In progress: a worker is {doing}"
-            return BlockingReason("moves", message, _last_error(job), worker=worker, for_staff=f"In progress: {doing}")
+            for_staff = f"In progress: {_in_words(doing)}"
+            return BlockingReason("moves", message, _last_error(job), worker=worker, for_staff=for_staff)
     return None
 
 
@@ -208,7 +218,8 @@ def _blocked_by_breaker(
                 f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
                 f"({counted(breaker.waiting, 'job')} waiting)."
             )
-            return BlockingReason("waits", message, breaker.why)
+            for_staff = f"Waiting to {_in_words(_step(job))}, because requests to {service} are paused."
+            return BlockingReason("waits", message, breaker.why, for_staff=for_staff)
     return None
 
 
@@ -224,9 +235,10 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
     if waited > OVERDUE_AFTER:
         start = f"Waiting for {format_duration(waited.total_seconds())} to {step}:"
         message = f"{start} no worker has claimed the job.{attempts}"
-        return BlockingReason("waits", message, _last_error(job), for_staff=f"{start} processing is delayed.{attempts}")
+        for_staff = f"{_in_words(start)} processing is delayed.{attempts}"
+        return BlockingReason("waits", message, _last_error(job), for_staff=for_staff)
     message = f"Queued: the next free worker will {step}.{attempts}"
-    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {step}.{attempts}")
+    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {_in_words(step)}.{attempts}")
 
 
 def _waiting(
@@ -238,8 +250,10 @@ def _waiting(
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
         action = "the warehouse to ship" if to_ship else "the customer to collect"
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
-        rest = f" {backorder.message}" if backorder else ""
-        return BlockingReason("waits", f"Waiting for {action} parcel {numbers}.{rest}")
+        start = f"Waiting for {action} parcel {numbers}."
+        message = f"{start} {backorder.message}" if backorder else start
+        for_staff = f"{start} Other items are waiting for stock." if backorder else start
+        return BlockingReason("moves", message, for_staff=for_staff)
     if order.outcome is not None:  # a closed order does not wait for the checks of its cancelled labels
         jobs = [job for job in jobs if job.key.step is not Step.DELIVER]
     scheduled = sorted(
@@ -248,31 +262,48 @@ def _waiting(
     )
     awaits_only_stock = backorder and all(job.key.step in {Step.ALLOCATE, Step.EXPIRE} for job in scheduled)
     if order.outcome is None and (order.stage == "backordered" or awaits_only_stock):
-        return backorder or BlockingReason("waits", _out_of_stock(order.units_backordered))
+        return backorder or BlockingReason("moves", _out_of_stock(order.units_backordered))
     is_tracking = any(_is_routine_tracking(order, job, now) for job in jobs)
     has_only_deadlines = all(job.key.step is Step.EXPIRE for job in scheduled)
     if order.outcome is None and is_tracking and has_only_deadlines:
         return BlockingReason("moves", f"In transit: parcel {', '.join(map(str, _in_transit(order)))}.")
     if scheduled:
         job = scheduled[0]
-        return BlockingReason(
-            "waits", f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for", _last_error(job), job.due_at
-        )
+        message = f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for"
+        tone = "waits" if job.last_error else "moves"
+        return BlockingReason(tone, message, _last_error(job), job.due_at, for_staff=_in_words(message))
     if order.outcome is not None:
         return _closed(order.outcome, order.parcel_details)
-    return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
+    message = "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit."
+    return BlockingReason(
+        "stuck", message, for_staff="Processing has stopped. Ask an administrator to check this order."
+    )
 
 
 def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
     """Describe a closed order. It has goods in transit if an operator accepted cancelled goods after it closed."""
     if any(parcel["state"] == "handed_over" for parcel in parcels):
         message = f"The goods are in transit. Orderwright corrects the outcome ({spaced(outcome)}) on delivery."
-        return BlockingReason("waits", message)
-    return BlockingReason("ended", f"Finished ({describe_outcome(outcome, parcels)}): no further steps.")
+        return BlockingReason("moves", message, for_staff="The goods are in transit.")
+    if outcome == "cancelled":
+        for_staff = "This order was cancelled."
+    elif outcome == "delivered":
+        for_staff = "This order is complete."
+    elif has_undelivered(parcels):
+        for_staff = "This order is closed, but a parcel did not reach the customer."
+    else:
+        for_staff = "This order is complete, except for the cancelled items."
+    message = f"Finished ({describe_outcome(outcome, parcels)}): no further steps."
+    return BlockingReason("ended", message, for_staff=for_staff)
 
 
 def _step(job: JobRow) -> str:
     return describe_step(job.key.step, job.dependency)
+
+
+def _in_words(text: str) -> str:
+    """Spell the name of a custom step, such as `laser-engraving`, as separate words."""
+    return spaced(text).replace("-", " ")
 
 
 def _attempts_suffix(job: JobRow) -> str:

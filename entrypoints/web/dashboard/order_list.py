@@ -1,6 +1,7 @@
 """The dashboard's order list, which has the filters of `orderwright orders list`, and its CSV export."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
@@ -16,6 +17,7 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
+from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.reports import csv_download
@@ -29,6 +31,15 @@ MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
+TABS: Mapping[str, Mapping[str, str]] = {
+    "All": {},
+    "To ship": {"stage": "labelled"},
+    "Waiting for stock": {"backordered": "1"},
+    "On hold": {"stage": "held"},
+    "In transit": {"stage": "handed_over"},
+    "Needs attention": {"stuck": "1"},
+}
+"""The query parameters of each tab. An index serves each; see `queries/order_list.sql`."""
 
 
 def index(context: RequestContext) -> Page:
@@ -60,9 +71,15 @@ def index(context: RequestContext) -> Page:
         "reveal",
     )
     number = context.query_param("number")
+    params = {name: value for name in names if (value := context.query_param(name))}
+    tab = next(title for title, own in reversed(list(TABS.items())) if own.items() <= params.items())
     data = {
         "orders": orders,
-        "params": {name: value for name in names if (value := context.query_param(name))},
+        "params": params,
+        "statuses": order_statuses,
+        "tabs": TABS,
+        "tab": tab,
+        "other_params": {name: value for name, value in params.items() if name not in TABS[tab]},
         "filters": FILTERS,
         "errors": errors,
         "other_lists": matching_lists(context, number) if number else {},

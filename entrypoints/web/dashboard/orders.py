@@ -35,16 +35,15 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
-from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
-from orderwright.domain.process.returns import eligibility
-from orderwright.domain.process.shipping.surplus import cancelled_surplus
 from orderwright.domain.values import Address, by_line
+from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import (
@@ -56,6 +55,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     whole_number,
 )
 from orderwright.entrypoints.web.dashboard.formatting import money
+from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -86,9 +86,13 @@ def show(context: RequestContext, order_id: str) -> Page:
     current = _load(context, order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
+    queries = context.services.runtime.queries
     view = order.view
+    [named] = queries.products.named([view])
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
-    texts, gift_message = order_texts(view, context.services.runtime.queries.pick_list.keys())
+    dead_letters = [] if as_of else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
+    problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
+    texts, gift_message = order_texts(view, queries.pick_list.keys())
     data = {
         "order": order.summary,
         "detail": order,
@@ -96,23 +100,24 @@ def show(context: RequestContext, order_id: str) -> Page:
         "packing": {number: packing(parcel) for number, parcel in view.fulfillments.items()},
         "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
-        "actions": [] if as_of else _possible_actions(order),
+        "problems": problems,
+        "actions": None if as_of else order_actions(order, has_problems=bool(problems or dead_letters)),
+        "statuses": order_statuses,
+        "product_names": {
+            decode_id(line.sku): line.name for line in named.placed.lines_by_number().values() if line.name
+        },
+        "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),
         "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),
         "returned": _returned(view),
-        "claimable": [
-            number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
-        ],
         "return_entries": [return_entry(view, number) for number in view.returns.by_number],
-        "edits": edit_summaries(view),
+        "edits": edit_summaries(named, with_names=True),
         "line_changes": line_changes(view),
         "edited_out": _edited_out(view),
         "amounts": _line_amounts(order),
         "breakdown": _edited_breakdown(order),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
-        "dead_letters": []
-        if as_of
-        else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
+        "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
         "revealed": revealed,
         "customer": order.person if revealed else None,
@@ -131,7 +136,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
         "customer": order.person if revealed else None,
-        "cancellable": form_lines(order, _cancellable_units(order.view), components=False),
+        "cancellable": form_lines(order, cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
         "shipping": order.view.placed.shipping.amount,
@@ -155,31 +160,6 @@ def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> t
     if len(after.events) > len(current.events):  # an event arrived between the two reads
         after = load(as_of=current.events[-1].recorded.position)
     return load(as_of=after.events[-2].recorded.position) if len(after.events) > 1 else None, after
-
-
-def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
-    """Return the route and label of each action that can change the order now."""
-    view, is_open = order.view, order.summary.outcome is None
-    is_unshipped = is_open and not view.order.is_ending() and bool(_cancellable_units(view))
-    actions = (
-        ("collect", "Resolve payment", bool(order.unpaid or cancelled_surplus(view))),
-        ("release", "Release", is_open and bool(view.order.holds)),
-        ("hold", "Hold", is_unshipped),
-        ("edit_order", "Edit items", is_unshipped and not (view.order.editing or view.returns.link)),
-        ("address", "Change address", is_unshipped),
-        ("cancel", "Cancel", is_unshipped),
-        (
-            "create_return",
-            "Create return",
-            bool(eligibility.returnable_units(view) or eligibility.unbilled_units(view)),
-        ),
-        ("refund", "Refund", refundable_amount(view) > 0),
-    )
-    return [(route, label) for route, label, is_possible in actions if is_possible]
-
-
-def _cancellable_units(view: OrderView) -> Counter[int]:
-    return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
 def form_lines(

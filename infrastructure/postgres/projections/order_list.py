@@ -44,6 +44,7 @@ _CONDITIONS: Mapping[str, SQL] = {
     ),
 }
 _STATUSES: Mapping[str, Sequence[str]] = {"payment": PAYMENTS, "fulfillment": FULFILLMENTS, "stage": STAGES}
+_BACKORDERED_STATUSES = {**_STATUSES, "fulfillment": ("backordered", "partial"), "stage": OPEN_STAGES}
 
 Statement = tuple[Composed, Mapping[str, Any]]
 
@@ -108,7 +109,7 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
 
 def _by_status(filters: Mapping[str, Any]) -> Composed:
     """Build a subquery on the status index."""
-    possible = {**_STATUSES, "stage": OPEN_STAGES} if "backordered" in filters else _STATUSES
+    possible = _BACKORDERED_STATUSES if "backordered" in filters else _STATUSES
     statuses = {
         name: Literal([value for value in values if filters.get(name, value) == value])
         for name, values in possible.items()

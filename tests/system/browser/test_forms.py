@@ -20,13 +20,13 @@ def javascript(request, browser):
 
 def open_form(user, order_id, action):
     user.visit(f"/order/{order_id}")
-    user.click_link(action)
+    user.choose(action)
 
 
 def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     order_id, before = f"HURRY-{javascript}", shop.on_hand("TEA")
     shop.process_orders(order_id, **TWO_TEAS)
-    open_form(user, order_id, "Cancel")
+    open_form(user, order_id, "Cancel order")
     user.fill("1" + Keys.ENTER, "of 2")  # "All unshipped units" is preselected
     if not javascript:
         assert user.invalid_field() == (
@@ -44,7 +44,7 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     user.confirm(f"Ship 1 {TIMES} TEA and capture €25.00")
     assert (shop.ledger("captures", order_id), shop.on_hand("TEA")) == ([2500], before - 1)
 
-    open_form(user, order_id, "Refund")
+    open_form(user, order_id, "Refund without a return")
     user.fill("1,000" + Keys.ENTER, "Amount in EUR")
     assert user.invalid_field()[0] == "1,000"
     user.fill("20" + Keys.ENTER, "Amount in EUR")
@@ -85,7 +85,7 @@ def test_stock_is_received_and_adjusted(shop, user):
 
 def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     shop.process_orders("GIFT", settled=[{"by": "gift card", "amount": 2000}], **TWO_TEAS)
-    open_form(user, "GIFT", "Cancel")
+    open_form(user, "GIFT", "Cancel order")
     user.click_button("Review")
     user.click_button("Confirm")
     user.wait_for_text("Owed to the customer")
@@ -115,7 +115,7 @@ def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
     user.fill("UPS", "Carrier")
     user.fill("1Z999" + Keys.ENTER, "Tracking number")
     user.confirm(f"Ship 2 {TIMES} TEA and capture €5.00")
-    open_form(user, "MOVED", "Record outcome")
+    open_form(user, "MOVED", "Update delivery status")
     user.check("Lost")
     user.click_button("Review")
     user.confirm(f"Record 2 {TIMES} TEA as lost")
@@ -142,7 +142,7 @@ def test_order_id_with_dot_segments_never_leads_to_another_order(shop, user):
     shop.process_orders("W-9", "a/../W-9")
     user.click_link("Orders")
     user.click_link("a/../W-9")
-    user.click_link("Cancel")
+    user.choose("Cancel order")
     user.click_button("Review")
     user.confirm(f"Cancel 2 {TIMES} TEA and release €5.00")
     assert "Order a/../W-9" in user.text()

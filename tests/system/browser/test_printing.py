@@ -86,7 +86,7 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     user.wait_for_text("This parcel has already shipped")
 
     user.click_link("#2026/7")
-    user.click_link("Create return")
+    user.choose("The customer returns items")
     user.fill("1", "of 2")
     user.check("Buy a prepaid return label")
     user.click_button("Review")

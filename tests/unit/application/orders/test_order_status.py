@@ -58,7 +58,7 @@ def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
 def test_scheduled_job_ignores_the_breaker() -> None:
     later = NOW + timedelta(hours=1)
     status = describe_status(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
-    assert (status.tone, status.message, status.at) == ("waits", "Next step: buy a shipping label. Planned for", later)
+    assert (status.tone, status.message, status.at) == ("moves", "Next step: buy a shipping label. Planned for", later)
 
 
 def test_a_parcel_is_in_transit_unless_its_tracking_fails_or_is_overdue() -> None:

@@ -39,7 +39,7 @@ def form(staff, page, action):
 
 
 def test_the_order_and_its_packing_slip_list_the_components_under_the_bundle(staff):
-    assert "1. set Tea set bundle 2. 3 x pot Teapot 3. 6 x cup" in text(staff.get("/order/o1"))
+    assert "1. Tea set set bundle 2. 3 x Teapot pot 3. 6 x cup" in text(staff.get("/order/o1"))
     assert "3 x set Tea set, consisting of: 3 pot Teapot 6 cup" in text(staff.get("/slip/1/o1"))
     assert "3 x set Tea set bundle 3 x pot Teapot 6 x cup" in text(staff.get("/warehouse"))
     assert "/order/o1" in staff.page("/orders?sku=set").links
@@ -56,4 +56,4 @@ def test_forms_offer_single_components_only_where_they_are_allowed(shop, staff):
     assert "of 2 set Tea set of 2 pot Teapot (single part of set)" in form(staff, "/order/o1", "/create-return/")
     staff.follow(staff.submit("/order/o1", "/create-return/", **{"line-1": "1"}))
     staff.follow(staff.submit("/order/o1", "/receive-return/"))
-    assert "1 x set · 1 restocked" in text(staff.get("/order/o1"))
+    assert "1 x Tea set set · 1 restocked" in text(staff.get("/order/o1"))

@@ -84,7 +84,9 @@ def test_staff_work_through_the_list_of_waiting_steps(pipeline, staff, monkeypat
     assert "/steps?after=o1" in staff.page("/steps").links
     assert "/order/o2" in staff.page("/steps?after=o1").links
     assert "No order waits" in staff.page("/steps?step=erp").text
-    assert all(part in staff.page("/order/o1").text for part in ("deadline", "Time out the step laser-engraving of"))
+    page = staff.page("/order/o1").text
+    assert all(part in page for part in ("deadline", "Waiting for the step laser engraving of", "Complete the step"))
+    assert "Time out the step laser-engraving of" in staff.page("/order/o1?events=all").text
 
     review = staff.review("/steps?step=laser-engraving", "/complete-step/")
     assert "Complete the step laser-engraving of parcel 1" in text(review)
@@ -129,7 +131,7 @@ def test_a_confirmed_skip_does_not_skip_the_undo_of_a_later_cancellation(pipelin
     submit(pipeline, "o2", "undo-fails")
     review = staff.review("/order/o2", "/skip-step/", note="by hand")
     execute(pipeline, CancelOrder("o2"))
-    assert "Undo the step laser-engraving of parcel 1" in staff.page("/order/o2").text
+    assert "Undo the step laser engraving of parcel 1" in staff.page("/order/o2").text
     assert "A retry would undo the step laser-engraving" in staff.page("/dead-letter/1").text
     assert "Could not undo the step laser-engraving" in staff.page("/attention").text
     assert all(part in staff.page("/pipeline").text for part in ("The custom step erp", "Undo a custom step"))

@@ -124,8 +124,9 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Bro
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = admin.page("/order/dead").text
-    assert "Blocked: failed once to assess the fraud risk" in page
-    assert "nonsense" in page
+    assert "Orderwright could not assess the fraud risk, and has stopped trying." in page
+    assert "Poison" not in page.partition("Timeline")[0]
+    assert "Poison: nonsense" in admin.page("/order/dead?events=all").text.partition("Timeline")[0]
     assert "Next step: assess the fraud risk" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     assert "Waiting for 1 h to assess the fraud risk: processing is delayed" in admin.page("/order/new").text
@@ -135,8 +136,8 @@ def test_order_page_shows_an_open_circuit_breaker(shop: PostgresPipeline, runtim
     shop.place("o1")
     runtime.breakers.control().force("risk", State.OPEN, duration=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
-    assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
-    assert "they called" in page
+    assert "Waiting to assess the fraud risk, because requests to the risk service are paused." in page
+    assert "they called" in admin.page("/order/o1?events=all").text
 
 
 def test_order_ids_with_special_characters_have_a_page(shop: PostgresPipeline, admin: Browser) -> None:
@@ -219,13 +220,13 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     page = admin.page("/order/o1").text
-    assert "Finished (" in page
+    assert "This order is complete." in page
     assert "took " in page
     assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == [
         "/create-return/o1",
+        "/resolve-parcel/1/o1",
         "/refund/o1",
         "/warehouse/parcel/1/o1",
-        "/resolve-parcel/1/o1",
         "/parcel/1/o1",
         "/shipped/1/o1",
     ]
@@ -328,7 +329,7 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     stored = [("payment-o1", event) for event in events]
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Net captured €39.99 Capture at provider €44.99 Refund at provider €5.00" in page
+    assert "Net paid €39.99 Capture at provider €44.99 Refund at provider €5.00" in page
 
 
 def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
@@ -343,7 +344,7 @@ def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
     shop.handler.execute(HoldOrder("o1", reason=HoldReason.PAYMENT_REVIEW), actor="ada")
     page = " ".join(admin.page("/order/o1").text.split())
     assert "Paid at checkout €44.99" in page
-    assert "Net captured €0.00" in page
+    assert "Net paid €0.00" in page
     review = admin.review("/order/o1", "/release/")
     assert "Release the hold and ship goods worth €44.99 unpaid" in review.text
     assert shop.view("o1").order.holds

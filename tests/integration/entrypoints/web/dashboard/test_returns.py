@@ -41,7 +41,7 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert "Refund of €17.50, after a fee of €2.50" in admin.follow(admin.confirm(review))
     assert "already submitted" in admin.follow(admin.confirm(review))
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
-    assert "cup  2 returned" in admin.page("/order/o1").text.replace("\n", " ")
+    assert "cup 2 returned" in " ".join(admin.page("/order/o1").text.split())
     assert "No returns with this status" in admin.page("/returns?status=approved").text
 
 

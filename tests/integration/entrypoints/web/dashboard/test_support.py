@@ -146,7 +146,7 @@ def test_an_order_is_described_in_shop_words(shop, admin):
     headlines = ParsedPage("".join(re.findall("<summary>.*</summary>", page))).text
     assert not re.findall(r"key |o1\+1|took |Step succeeded|partially", headlines)
     assert "captured for parcel 1" in headlines
-    assert "Finished (delivered, except for the cancelled units)" in page
+    assert "This order is complete, except for the cancelled items." in page
     assert shop.view("o1").order.closed == "partially_delivered"
 
 

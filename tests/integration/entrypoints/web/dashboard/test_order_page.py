@@ -1,0 +1,180 @@
+"""What the order page and the order list tell staff, and which actions they offer, in each state of an order."""
+
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from orderwright import commands as c
+from orderwright.application.settings.startup_settings import load
+from orderwright.domain.order import HoldReason
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
+from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.formatting import day
+from orderwright.models import BundleComponent
+from tests.kit.orders import order_document
+from tests.kit.web.browser import Browser, ParsedPage
+
+CUP = {"sku": "CUP", "quantity": 2, "amount": 2000, "name": "Cup"}
+POT = {"sku": "POT", "quantity": 1, "amount": 3000, "name": "Teapot"}
+SET = {"sku": "SET", "quantity": 2, "amount": 9000, "name": "Tea set"}
+WARNING = re.compile(r'class="(?:status (?:waits|stuck)|badge (?:warning|danger)|mark|error)"')
+MACHINERY = re.compile(
+    r"orderwright [a-z]|`|\b[a-z]+_[a-z]+\b|\b(?:web|cli|step):\w|ship-(?:partial|complete)|dead letter"
+)
+
+
+@pytest.fixture(scope="session")
+def orderwright_server(postgres_server):
+    return postgres_server.dsn
+
+
+@pytest.fixture
+def orderwright_settings():
+    return {"warehouse_service": "manual"}
+
+
+class Staff:
+    """A signed-in user of a shop that has 9 cups and no teapots."""
+
+    def __init__(self, pipeline, browser):
+        self.pipeline = pipeline
+        self.browser = browser
+        self.warehouse = pipeline._default_warehouse
+        pipeline.receive_stock("CUP", 9)
+
+    def order(self, order_id, *lines, **fields):
+        self.pipeline.client.submit(order_document(order_id, *lines, **fields))
+        self.pipeline.run_until_idle(deliver=False)
+
+    def do(self, command):
+        self.pipeline.client.execute(command)
+        self.pipeline.run_until_idle(deliver=False)
+
+    def expect(self, sku, days):
+        """Announce a delivery, and return its date as the page shows it."""
+        date = datetime.now(UTC).date() + timedelta(days=days)
+        self.do(c.ExpectStock(self.warehouse, sku, 9, delivery=f"PO-{days}", date=date))
+        return day(date)
+
+    def html(self, order_id="o1"):
+        """Return the order's page above its timeline, after checking that it has no commands or codes."""
+        html = self.browser.get(f"/order/{order_id}").text.partition("<main")[2].partition("Timeline")[0]
+        assert not MACHINERY.findall(re.sub(r"trk_\w+", "", text(html)))
+        return html
+
+    def main_actions(self, order_id="o1"):
+        return re.findall(r'<(?:a|summary) class="button"[^>]*>([^<]+)', self.html(order_id))
+
+    def rows(self, path):
+        return [text(row) for row in self.browser.get(path).text.partition("<tbody>")[2].split("</tr>")[:-1]]
+
+
+@pytest.fixture
+def staff(request):
+    pipeline = request.getfixturevalue("orderwright_pipeline")
+    with Runtime(load()[0]) as runtime:
+        dashboard = application(runtime)
+        yield Staff(pipeline, Browser(dashboard).open_startup_link(dashboard))
+
+
+def text(html):
+    return " ".join(ParsedPage(html).text.replace("\N{MULTIPLICATION SIGN}", "x").split())
+
+
+def test_a_normal_order_has_one_main_action_and_no_warning_at_any_stage(staff):
+    def check(statuses, sentence, action):
+        html = staff.html()
+        assert statuses in text(html)
+        assert sentence in text(html)
+        assert staff.main_actions() == [action]
+        assert not WARNING.findall(html)
+
+    staff.pipeline.client.submit(order_document("o1", CUP, service="express"))
+    check("pending processing", "Next step: ", "Edit items")
+    staff.pipeline.run_until_idle()
+    check("approved to ship", "Waiting for the warehouse to ship parcel 1.", "Ship parcel 1")
+    staff.do(c.ShipParcel("o1", parcel=1))
+    check("paid in transit", "In transit: parcel 1.", "Return or refund")
+    staff.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
+    check("paid delivered", "This order is complete.", "Return or refund")
+    assert "Return or refundThe customer returns items Parcel 1 is lost, damaged or back Refund without" in text(
+        staff.html()
+    )
+    staff.do(c.CreateReturn("o1", lines={1: 1}, reason="wrong_size"))
+    check("paid delivered", "Return 1 is waiting for its goods.", "Receive return 1")
+    assert {"/create-return/o1", "/resolve-parcel/1/o1", "/refund/o1"} < set(ParsedPage(staff.html()).links)
+    staff.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund"))
+    check("partly refunded delivered", "This order is complete.", "Return or refund")
+
+
+def test_the_main_action_of_a_held_order_is_the_first_step_of_its_advice(staff):
+    for order_id, reason in (("o1", HoldReason.OTHER), ("o2", HoldReason.INCORRECT_ADDRESS)):
+        staff.order(order_id, CUP)
+        staff.do(c.HoldOrder(order_id, reason=reason))
+    assert staff.main_actions("o1") == ["Release"]
+    assert staff.main_actions("o2") == ["Change address"]
+    assert "/release/o2" in ParsedPage(staff.html("o2")).links
+    staff.pipeline.configure_services(hard_decline_share=1)
+    staff.order("o3", CUP)
+    assert staff.main_actions("o3") == []  # only the customer can give another payment method
+
+
+def test_a_waiting_line_shows_its_date_and_warns_if_the_backorder_expires_first(staff):
+    staff.pipeline.receive_stock("POT", 1)
+    staff.order("earlier", POT)
+    staff.order("o1", CUP, POT)
+    expiry = f"The backorder expires on {day(datetime.now(UTC).date() + timedelta(days=30))}"
+    assert f"1. Cup CUP 2 €20.00 2. Teapot POT 1 waiting for stock No date is known. {expiry}" in text(staff.html())
+    assert not WARNING.findall(staff.html())
+    late = staff.expect("POT", 40)
+    assert f"Expected on {late}, which is too late. {expiry}" in text(staff.html())
+    assert "A delivery is expected too late for this order. Unless the stock arrives by" in text(staff.html())
+    soon = staff.expect("POT", 3)
+    assert f"Expected on {soon}. {expiry}" in text(staff.html())
+    assert not WARNING.findall(staff.html())
+    staff.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="CUP", quantity=1)]))
+    assert "waiting for stock" not in text(staff.html())
+    assert "Remove 1 x Teapot (POT). Add 1 x Cup (CUP)." in text(staff.html())
+
+
+def test_a_bundle_waits_as_a_whole_and_an_overdue_delivery_is_a_warning(staff):
+    parts = [BundleComponent(sku="POT", quantity=1), BundleComponent(sku="CUP", quantity=2)]
+    staff.pipeline.client.set_bundle("SET", parts)
+    staff.order("names", POT | {"name": '<i>急須</i> "1"'})
+    staff.order("o1", SET, CUP, shipping_policy="ship-complete")
+    staff.expect("POT", -1)
+    page = text(staff.html())
+    assert "1. Tea set SET bundle 2 waiting for stock The delivery is overdue." in page
+    assert '3. 2 x <i>急須</i> "1" POT 4. 4 x Cup CUP' in page
+    assert "Waiting for stock. All items will ship together. A delivery that this order needs is overdue." in page
+    soon = staff.expect("POT", 3)
+    staff.do(c.EditOrder("o1", remove={1: 1}))
+    assert f"bundle 1 waiting for stock Expected on {soon}." in text(staff.html())
+    assert text(staff.html()).count("waiting for stock Expected") == 1
+
+
+def test_each_tab_lists_its_orders_and_keeps_the_other_filters(staff):
+    staff.expect("POT", 3)
+    for order_id, line in (("ship", CUP), ("wait", POT), ("held", CUP), ("sent", CUP), ("gone", CUP)):
+        staff.order(order_id, line)
+    staff.do(c.HoldOrder("held"))
+    staff.do(c.ShipParcel("sent", parcel=1))
+    staff.do(c.CancelOrder("gone"))
+    navigation = staff.browser.get("/orders").text.partition('class="tabs"')[2].partition("</nav>")[0]
+    tabs = {title: staff.rows(path) for path, title in re.findall(r'href="([^"]+)"[^>]*>([^<]+)', navigation)}
+    assert {title: [re.match("[a-z]{4}", row)[0] for row in rows] for title, rows in tabs.items()} == {
+        "All": ["gone", "sent", "held", "wait", "ship"],
+        "To ship": ["ship"],
+        "Waiting for stock": ["wait"],
+        "On hold": ["held"],
+        "In transit": ["sent"],
+        "Needs attention": ["held"],
+    }
+    statuses = ["not charged cancelled", "paid in transit", "approved on hold", "approved waiting for stock", "to ship"]
+    assert all(words in row for words, row in zip(statuses, tabs["All"], strict=True))
+    links = staff.browser.page("/orders?stage=held&sku=CUP").links
+    assert {"/orders?sku=CUP", "/orders?sku=CUP&stuck=1", "/orders.csv?stage=held&sku=CUP"} < set(links)
+    for query in ("payment=partially_paid&fulfillment=partial", "stage=planned&id_prefix=s&hold=NO_WAREHOUSE"):
+        assert not MACHINERY.findall(staff.browser.page(f"/orders?{query}").text.partition("Filters")[2])
