@@ -21,13 +21,14 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased, ShippingAddressChanged
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import AttentionDismissed, OrderView
 from orderwright.domain.process.core.context import Changes, parcel_stock
 from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Money
 
+_STILL_EXPECTED = "nothing is left to ship, but the shop still expects"  # stored, so it must never change
 _BUSY = "edited in the shop while another change is in progress"
 
 
@@ -134,19 +135,19 @@ class SyncShopOrder(OrderCommand):
         report = shipments.next_report(draft, order)
         has_work = bool(report) or draft.view.has_unshipped_goods()
         has_shipped_all = bool(draft.view.process.shop.reports) and not has_work
-        draft.update_read(is_finished=draft.last_read.is_finished or (has_shipped_all and order.status == "completed"))
+        is_completed = has_shipped_all and order.status == "completed"
+        draft.update_read(is_finished=draft.last_read.is_finished or is_completed)
         if is_first_read or draft.new_read != draft.last_read:
             draft.record(structs.replace(draft.new_read, modified_at=order.updated_at, at=draft.context.now))
 
         missing = _missing_units(draft, order)
+        if is_completed or order.status in ENDED or not missing:
+            _dismiss_expected_units(draft)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
         is_settled = refunds.unsettled_debt(draft.view) <= 0  # settling the debt in the shop may remove the units
         if is_done_here and missing and is_settled:
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
-            draft.conflict(
-                f"nothing is left to ship, but the shop still expects {goods}; remove them or end the order there",
-                once=True,
-            )
+            draft.conflict(f"{_STILL_EXPECTED} {goods}; remove them or end the order there", once=True)
         complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
         is_emptied = is_done_here and not missing and not has_shipped_all
         is_blocked = order.needs_attention and not has_work  # for example, by a full refund that names no units
@@ -275,6 +276,14 @@ def _follow_status(draft: Draft, reason: str) -> None:
         draft.run(ReleaseOrder, name=STATUS_HOLD)
     elif reason not in {"", draft.last_read.reason} and can_still_ship(draft.view):
         draft.hold(STATUS_HOLD)
+
+
+def _dismiss_expected_units(draft: Draft) -> None:
+    """End the conflict about units that the shop expected, because staff have removed them or ended the order there."""
+    for key, conflict in open_conflicts(draft.view).items():
+        if conflict.description.startswith(_STILL_EXPECTED):
+            note = draft.context.encrypt(draft.view, "the shop no longer expects the units")
+            draft.record(AttentionDismissed(item=key, by=draft.context.actor, note=note, at=draft.context.now))
 
 
 def _missing_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:

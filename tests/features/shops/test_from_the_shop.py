@@ -95,6 +95,9 @@ def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connec
         shop.ship(raised)
         shop.settle()
         assert (fake.state(raised), "still expects 2 x CUP" in shop.problems(raised)[0]) == ("open", True)
+        fake.set_status(raised, "completed")
+        shop.settle()
+        assert shop.problems(raised) == []
     else:
         fake.pay(raised)
         shop.settle()
