@@ -15,7 +15,7 @@ from typing import Literal, Protocol
 from msgspec import Struct
 
 from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.email_details import EmailDetails
+from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs

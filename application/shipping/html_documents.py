@@ -11,8 +11,8 @@ from typing import NamedTuple
 import structlog
 import zxingcpp
 
-from orderwright.application.customer_page.branding import read_logo, shop_name
 from orderwright.application.files.html_templates import html_environment
+from orderwright.application.settings.branding import read_logo, shop_name
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.pick_list import PickListEntry
 from orderwright.domain.errors import Misconfigured

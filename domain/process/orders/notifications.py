@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
-from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.prices import kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, unexpected_response
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded

@@ -16,11 +16,11 @@ from babel import Locale
 from babel.units import format_unit
 from jinja2 import DictLoader
 
-from orderwright.application.customer_page.branding import Asset, read_logo, shop_name, text_color
 from orderwright.application.customer_page.content import CustomerReturn, Item, OrderContent, Parcel
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
 from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.application.settings.branding import Asset, read_logo, shop_name, text_color
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.prices import Totals

@@ -57,8 +57,10 @@ def compose(
     if email.logo:
         *_, html = mail.iter_parts()
         maintype, subtype = email.logo.media_type.split("/")
-        inline = {"cid": f"<{LOGO_CONTENT_ID}>", "disposition": "inline", "filename": f"logo.{subtype}"}
-        html.add_related(email.logo.content, maintype, subtype, **inline)
+        cid = f"<{LOGO_CONTENT_ID}>"
+        html.add_related(
+            email.logo.content, maintype, subtype, cid=cid, disposition="inline", filename=f"logo.{subtype}"
+        )
     if label:
         maintype, subtype = label.media_type.split("/")
         filename = f"return-label.{LABEL_EXTENSIONS[label.media_type]}"

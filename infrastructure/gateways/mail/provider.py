@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 import structlog
 
-from orderwright.application.customer_page.branding import Asset, read_logo, shop_name
+from orderwright.application.settings.branding import Asset, read_logo, shop_name
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, MissingSetting, Provider

@@ -23,10 +23,10 @@ from jinja2.loaders import FunctionLoader, PackageLoader
 from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
-from orderwright.application.customer_page.branding import Asset, text_color
 from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
-from orderwright.domain.email_details import EmailDetails
+from orderwright.application.settings.branding import Asset, text_color
 from orderwright.domain.errors import Misconfigured, Poison
+from orderwright.domain.order.email_details import EmailDetails
 from orderwright.infrastructure.gateways.mail import template_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from babel import Locale
 
 from orderwright.application.locale_formatting import amount
-from orderwright.domain.email_details import EmailDetails
+from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.order.prices import PricedItem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks

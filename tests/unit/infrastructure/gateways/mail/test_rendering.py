@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.domain.email_details import EmailDetails
 from orderwright.domain.errors import Misconfigured
+from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.prices import PricedItem
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
