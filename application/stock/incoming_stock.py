@@ -71,7 +71,7 @@ class ExpectStock(StockQuantityCommand):
         expect = _expect(self, context, received=received)
         notice = f"{received} x {self.sku} of delivery {self.delivery} were already received" if received else ""
         if self.date and self.date < context.now.date() - dt.timedelta(days=1):  # a day's margin for the time zone
-            notice = "; ".join(filter(None, [notice, f"{self.date} has passed, so the delivery is overdue"]))
+            notice = "; ".join(filter(None, [notice, "that day has passed, so the delivery is overdue"]))
         return StockPlan([(stream, expect)], notice, {stream: context.stock.version(stream)})
 
     def conflict(self, earlier: stocks.StockExpected) -> str:

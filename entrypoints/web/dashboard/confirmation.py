@@ -8,6 +8,7 @@ The browser submits the form twice, and the server stores nothing in between:
 For backward compatibility, the server applies the action immediately if the form has no `confirmed` field.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -143,8 +144,11 @@ def describe(effect: Effect, action: str) -> str:
 
 def _details(effect: Effect) -> list[str]:
     lines = unit_texts(effect.units) if len(effect.units) > 1 and not effect.total else []  # an edit has sections
-    if effect.units:
-        lines += [f"Stock: {change:{TIMES}}." for change in effect.stock]
+    stock = Counter[tuple[str, str]]()
+    for change in effect.stock:
+        stock["restocks" if change.quantity > 0 else "writes off", change.warehouse] += abs(change.quantity)
+    if effect.units:  # otherwise the summary has the stock changes
+        lines += [f"This {verb} {counted(units, 'unit')} at {place}." for (verb, place), units in stock.items()]
     if effect.other_orders:
         lines.append(f"This changes the stock that is reserved for {counted(len(effect.other_orders), 'order')}.")
     return lines

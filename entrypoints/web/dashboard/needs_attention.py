@@ -9,7 +9,7 @@ from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
-from orderwright.entrypoints.web.dashboard.item_wording import for_staff, product_names
+from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -56,8 +56,11 @@ def item_form(name: str, context: RequestContext, order_id: str) -> Page:
 def dismiss(context: RequestContext, order_id: str) -> ViewResult:
     """Remove an item from the list, with a reason."""
     command = DismissItem(order_id, item=context.request.form.get("item", ""), note=required_reason(context.request))
-    item = _item(context, order_id)
-    return confirm_on_order(context, command, "Dismissed.", f'Dismiss "{item.problem}"' if item else "Dismiss")
+    details = []
+    if item := _item(context, order_id):
+        names = product_names(context, [item.problem])
+        details.append(in_shop_words(context.services.runtime.settings.zone, item.problem, names))
+    return confirm_on_order(context, command, "Dismissed.", "Dismiss the problem", details=details)
 
 
 def settle(context: RequestContext, order_id: str) -> ViewResult:

@@ -23,12 +23,13 @@ from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_amount, parse_id
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
+_CUSTOMS_FIELD = re.compile(r"(?:hs|origin|price|value)-([0-9]{1,9})")
 _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
 
 
@@ -52,7 +53,8 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a short pick or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel)})
+    currency = context.services.handler.currency(parse_id(order_id))
+    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "currency": currency})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
@@ -160,7 +162,8 @@ def _confirm(
 ) -> ViewResult:
     subject = f"Parcel {command.parcel} of order {command.order_id}"
     done = Redirect(f"{subject} {outcome}.", "warehouse", pick_list.list_parameters(context))
-    return confirm_command(context, command, done, subject=subject, action=action, warning=warning)
+    is_final = not isinstance(command, commands.MarkReadyForPickup)
+    return confirm_command(context, command, done, subject=subject, action=action, warning=warning, is_final=is_final)
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
@@ -212,7 +215,8 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
         raise CommandRefused(
             "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
         )
-    lines = {int(match[1]) for name in form if (match := re.fullmatch(r"(?:hs|origin|value)-([0-9]{1,9})", name))}
+    lines = {int(match[1]) for match in map(_CUSTOMS_FIELD.fullmatch, form) if match}
+    currency = context.services.handler.currency(parse_id(order_id))
     command = commands.SetParcelDetails(
         order_id,
         parcel=number,
@@ -225,7 +229,7 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
                 line=line,
                 hs_code=form.get(f"hs-{line}", ""),
                 origin_country=form.get(f"origin-{line}", "").upper(),
-                unit_value=_optional_number(form, f"value-{line}") or 0,
+                unit_value=_customs_value(form, line, currency),
             )
             for line in sorted(lines)
         ],
@@ -234,6 +238,14 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
     return confirm_command(
         context, command, done, subject=f"Parcel {number} of order {order_id}", action="Save and buy the label"
     )
+
+
+def _customs_value(form: dict[str, str], line: int, currency: str) -> int:
+    """Parse `price-LINE`, or the field `value-LINE` of earlier releases, which is in minor units."""
+    name = f"price-{line}"
+    if name in form:
+        return parse_amount(form[name], currency, name)
+    return _optional_number(form, f"value-{line}") or 0
 
 
 def _optional_number(form: dict[str, str], name: str) -> int | None:

@@ -51,12 +51,14 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
     assert "the weight" in browser.page("/order/o1").text
     for invalid in ({}, {"weight_g": "1.5"}, {"size_cm": "30 x 20"}, {"hs-1": "69", "origin-1": "PT"}):
         assert browser.submit("/order/o1", "/label-details/1/o1", **invalid).status_code == 409
-    values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt"}
+    values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt", "price-1": "20"}
+    values |= {"hs-2": "691200", "origin-2": "pt", "value-2": "20"}  # the released field is in minor units
     values |= {"service": "USPS:Priority", "export_exemption": "NOEEI 30.36"}
     assert "were saved" in browser.follow(browser.submit("/order/o1", "/label-details/1/o1", **values))
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     request, _ = shop.world.requests(BuyLabel)[-1]
     assert (request.weight_g, request.size_cm, request.items[0].origin_country) == (760, (30, 20, 10.5), "PT")
+    assert [entry.unit_value for entry in shop.view("o1").fulfillments[1].details.customs] == [2000, 20]
     assert (request.chosen_service, request.export_exemption) == ("USPS:Priority", "NOEEI 30.36")
 
 
