@@ -25,8 +25,9 @@ def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool
     for task in tasks(view):
         run = task.run
         cause = withdrawal_cause(view, task)
-        # Only a job that calls the shop's code (`calls`) waits for the step's circuit breaker.
+        # Unlike `is_calling`, this also holds for a dead letter: an operator can retry a call whose result still counts.
         needs_result = run.calling and not cause and run.status in {"running", "timed_out"}
+        # Only a job that calls the shop's code (`calls`) waits for the step's circuit breaker.
         if needs_result or is_calling(view, task):
             yield _job(view, task, Step.CUSTOM, calls=task.step.has_run)
         elif cause or run.status == "undoing":

@@ -30,7 +30,8 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         elif request.paid_by:
             advice += f" Pay back the {due} that you have collected for the edit."
             to_pay_back = view.money(request.due)
-        elif request.token and not (surcharge or edit.refusal.code):  # the edit never tried its payment
+        elif request.token and not (surcharge or edit.refusal.code):
+            # No worker sent the token to the gateway, but it may name a checkout that the customer has already paid.
             advice += f" If the customer has paid {due} for the edit and the order does not show it, pay it back."
         yield Item(
             kind=Kind.EDIT,

@@ -461,7 +461,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
         quantity = missing if is_stopped else needed.get(sku, 0)
         claim = replace(
             context.stock[stream].claim_of(view.order_id),
-            since=places.get(sku, context.now),
+            since=places.get(sku, context.now),  # without an earlier place, the order joins the end of the queue
             reserved=quantity - missing,
             bundle=bundles.get(sku, ()),
         )
