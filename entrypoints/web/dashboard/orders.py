@@ -56,6 +56,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 )
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
+from orderwright.entrypoints.web.dashboard.order_story import tell_story
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -119,6 +120,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "tracking_url": context.services.tracking_url,
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
+        "story": tell_story(named, [event.recorded for event in order.events], context.services.runtime.settings.zone),
         "revealed": revealed,
         "customer": order.person if revealed else None,
     }

@@ -78,7 +78,7 @@ def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresPipeline, 
     assert viewer.get("/orders?reveal=1").status_code == 409
     assert "requires the operate role" in viewer.follow(viewer.post("/search", {"search": "ada@example.com"}))
     assert viewer.get("/order/o1?reveal=1").status_code == 409
-    for text in (viewer.get("/order/o1").text, operator.get("/order/o1").text):
+    for text in (viewer.get("/order/o1?events=all").text, operator.get("/order/o1?events=all").text):
         assert "Oslo" not in text
         assert "ring twice" not in text
     assert "Oslo" in operator.page("/order/o1?reveal=1").text

@@ -145,7 +145,7 @@ def test_a_confirmed_skip_does_not_skip_the_undo_of_a_later_cancellation(pipelin
 def test_data_and_reported_reasons_are_shown_only_with_personal_data(pipeline, staff, monkeypatch):
     execute(pipeline, CompleteStep("o1", name="laser-engraving", refused="call Charles"))
     form = next(link for link in staff.page("/steps").links if link.startswith("/skip-step/"))
-    for path in ("/order/o1", "/order/o1?as_of=0s", "/steps", "/attention", form):
+    for path in ("/order/o1", "/order/o1?events=all", "/order/o1?as_of=0s", "/steps", "/attention", form):
         assert not any(secret in staff.page(path).text for secret in ("SO-17", "Charles")), path
     assert all(secret in staff.page("/order/o1?reveal=1").text for secret in ("SO-17", "Charles"))
 

@@ -25,7 +25,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresPipeline, 
 
 def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
-    page = " ".join(admin.page("/order/o1").text.split())
+    page = " ".join(admin.page("/order/o1?events=all").text.split())
     assert "Assess the fraud risk failed 1" in page
     assert "Retry requested" in admin.follow(admin.submit("/order/o1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))

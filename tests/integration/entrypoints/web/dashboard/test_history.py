@@ -4,8 +4,10 @@ import csv
 import re
 
 import pytest
+from msgspec.structs import replace
 
-from orderwright.application.orders.commands import HoldOrder, ReleaseOrder
+from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
+from tests.kit.orders import CUPS
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
 
@@ -24,7 +26,7 @@ def events(shop):
 
 def test_every_event_links_to_a_redacted_page_without_actions(events, admin, runtime):
     street = runtime.queries.order_detail.get("o1", personal_data=True).person["ship_to"]["street"]
-    links = re.findall(r'href="(/order/o1\?as_of=\d+)"', admin.get("/order/o1").text)
+    links = re.findall(r'href="(/order/o1\?as_of=\d+)"', admin.get("/order/o1?events=all").text)
     assert len(links) == len(events)
     for link in links:
         main = admin.get(link).text.partition("<main")[2]
@@ -32,6 +34,17 @@ def test_every_event_links_to_a_redacted_page_without_actions(events, admin, run
         assert set(re.findall(r'href="/(\w+)', main)) == {"order"}
         assert not [text for text in (street, "a private note", "<form", "data-live") if text in main]
     assert street in admin.page(f"{links[-1]}&reveal=1").text
+
+
+def test_the_timeline_tells_the_story_as_text_and_links_to_all_events(shop, admin):
+    shop.place_lines("o1", replace(CUPS, name='<i>"Чашка"</i>'))
+    shop.handler.execute(CancelOrder("o1", lines={1: 1}, note="a private note"), actor="web:<b>ada")
+    story = admin.get("/order/o1").text.partition('id="timeline"')[2]
+    assert (
+        "&lt;b&gt;ada</bdi></b> asked to cancel 1 \N{MULTIPLICATION SIGN} &lt;i&gt;&#34;Чашка&#34;&lt;/i&gt;" in story
+    )
+    assert not [text for text in ("web:", "OrderPlaced", "ship-partial", "a private note") if text in story]
+    assert 'href="/order/o1?events=all#timeline">Show all events' in story
 
 
 def test_the_page_shows_what_the_event_changed(events, admin):

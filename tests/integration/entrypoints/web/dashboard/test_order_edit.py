@@ -110,7 +110,7 @@ def test_a_refused_edit_shows_its_reason_and_can_be_dismissed(shop, placed, admi
     for part in (
         "not applied, because its payment failed",
         "Payment for edit 1 failed",
-        "second payment for edit 1: de",
+        "declined the payment for edit 1",
     ):
         assert part in text
     assert admin.submit("/order/1", "/dismiss/", note="told the customer").status_code == 303

@@ -101,9 +101,9 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
             .stdout
             for name in ("show", "timeline")
         ]
-        return [admin.page("/order/o1?reveal=1").text, *cli]
+        return [admin.page("/order/o1?reveal=1&events=all").text, *cli]
 
-    assert "cus_" not in admin.page("/order/o1").text
+    assert "cus_" not in admin.page("/order/o1?events=all").text
     assert all("cus_first" in text and "cus_second" in text for text in outputs()[:2])
     shop.store.person_keys.destroy([shop.view("o1").order.placed.customer])
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:  # without cached keys
@@ -115,7 +115,7 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
 def test_order_page_hides_the_customer_id_of_storage_format_1(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     assert not shop.view("o1").order.placed.person.owner
-    assert '"customer": "sealed"' in admin.page("/order/o1").text
+    assert '"customer": "sealed"' in admin.page("/order/o1?events=all").text
 
 
 def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Browser) -> None:
@@ -219,7 +219,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
-    page = admin.page("/order/o1").text
+    page = admin.page("/order/o1?events=all").text
     assert "This order is complete." in page
     assert "took " in page
     assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == [
@@ -271,7 +271,7 @@ def test_address_change_is_validated_and_redacted(shop: PostgresPipeline, admin:
     moved = admin.submit("/order/o1", "/address/", **{**address, "country": "US"}, note="she has moved")
     assert "the new address" in admin.follow(moved)
     for text in ("Wall Street 8", "she has moved"):
-        assert text not in admin.page("/order/o1").text
+        assert text not in admin.page("/order/o1").text + admin.page("/order/o1?events=all").text
         assert text in admin.page("/order/o1?reveal=1").text
 
 

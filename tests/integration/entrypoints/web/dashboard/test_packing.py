@@ -190,5 +190,5 @@ def test_the_routes_that_warehouse_staff_can_use():
 
 def test_warehouse_staff_cannot_reveal_personal_data(packer):
     packer.submit()
-    assert "Test Street" not in packer.browser.page("/order/o1").text
+    assert "Test Street" not in packer.browser.page("/order/o1?events=all").text
     assert "requires the operate role" in packer.browser.page("/order/o1?reveal=1", 409).text

@@ -142,7 +142,7 @@ def test_an_order_is_described_in_shop_words(shop, admin):
     drive(shop, lambda: "Delivered" in shop.event_types("o1"), wake_ready_jobs=True)
     shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
     drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
-    page = admin.get("/order/o1").text
+    page = admin.get("/order/o1?events=all").text
     headlines = ParsedPage("".join(re.findall("<summary>.*</summary>", page))).text
     assert not re.findall(r"key |o1\+1|took |Step succeeded|partially", headlines)
     assert "captured for parcel 1" in headlines
@@ -173,5 +173,5 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     runtime.storage.person_keys().destroy(list(customer.owners))
     restarted = make_dashboard()  # without cached keys
     admin = Browser(restarted).open_startup_link(restarted)
-    assert "callback" not in admin.page("/order/o1?reveal=1").text
+    assert "callback" not in admin.page("/order/o1?reveal=1&events=all").text
     assert "was erased" in admin.submit("/order/o1", "/comment/", note="late").text

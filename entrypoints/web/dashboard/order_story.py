@@ -1,0 +1,222 @@
+"""The story of an order: one sentence with an actor for each event that matters to staff.
+
+The story leaves out requests, plans and bookkeeping, and contains no personal data or notes. The words are in
+`templates/order_story.toml`.
+"""
+
+import tomllib
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime, tzinfo
+from importlib.resources import files
+from itertools import groupby
+from string import Formatter
+from typing import Any, NamedTuple
+
+from msgspec import structs
+
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.domain import fulfillment as parcels
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain import returns
+from orderwright.domain.custom_steps.events import CustomStepReturned
+from orderwright.domain.event_summary_formatting import format_parcel
+from orderwright.domain.fulfillment.events import COLLECTED
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside_text import is_code
+from orderwright.domain.payment.surcharge import edit_of
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.core.shop_connection import ShopOrderRead
+from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.streams import parse_stream
+from orderwright.domain.values import Money
+from orderwright.entrypoints.web.dashboard import formatting
+from orderwright.entrypoints.web.dashboard.display_text import actor_name, email_description, status
+
+_SENTENCES = tomllib.loads(files(__package__).joinpath("templates", "order_story.toml").read_text("utf-8"))
+_SUBJECTS = {key: subject for subject, sentences in _SENTENCES.items() for key in sentences}
+_THIRD_PARTIES = {"the payment provider", "the carrier", "the warehouse"}  # staff can also record what they did
+_WORDS = {"other": "", "OTHER": "", "elsewhere": "paid elsewhere"}
+
+
+class Sentence(NamedTuple):
+    at: datetime
+    actor: str
+    text: str
+
+
+def tell_story(view: OrderView, history: Sequence[RecordedEvent], zone: tzinfo) -> list[Sentence]:
+    """Return the sentences, oldest first."""
+    lines = list(view.placed.lines_by_number().values())
+    for edit in view.order.edits:
+        lines += edit.request.ordered_lines()
+    names = {line.sku: line.name for line in lines if line.name}
+    return list(_Story(view=view, zone=zone, names=names).tell(history))
+
+
+@dataclass(frozen=True, kw_only=True)
+class _Story(Formatter):
+    """Tells the events of the order `view`. `names` has the product names by encoded SKU."""
+
+    view: OrderView
+    zone: tzinfo
+    names: Mapping[str, str]
+
+    def tell(self, history: Sequence[RecordedEvent]) -> Iterator[Sentence]:
+        prepayments = {item.event.taken for item in history if isinstance(item.event, payments.Authorized)} - {""}
+        for _, group in groupby(history, key=lambda recorded: recorded.meta.command_id):
+            batch = list(group)
+            kinds = {type(recorded.event) for recorded in batch}
+            for recorded in batch:
+                person = "" if RecoveryChecked in kinds else _person(recorded)
+                key = self._key(recorded, kinds, prepayments, is_manual=bool(person))
+                if key in _SUBJECTS:
+                    yield self._sentence(recorded, key, person)
+
+    def _key(self, recorded: RecordedEvent, kinds: set[type], prepayments: set[str], *, is_manual: bool) -> str:  # noqa: C901, PLR0911, PLR0912 - one case per variant
+        """Return the key of the event's sentence. `kinds` are the types of the events that were stored with it."""
+        event = recorded.event
+        parcel = self.view.fulfillments.get(parse_stream(recorded.stream)[2])
+        match event:
+            case orders.OrderPlaced() if self.view.returns.link:
+                return ""  # the customer does not place a replacement
+            case payments.Captured() if event.reference in prepayments or not event.amount.amount:
+                return ""  # no money moves
+            case payments.RefundPromised() if returns.ReturnSettled in kinds:
+                return ""
+            case parcels.HandedOver() if parcel:
+                return _departure(event, parcel, is_recorded=is_manual or RecoveryChecked in kinds)
+            case parcels.Delivered() if parcel and parcels.HandedOver in kinds and not _is_carried(parcel):
+                return ""
+            case parcels.Delivered() if parcel and not is_manual and _may_be_assumed_delivered(parcel):
+                return "Delivered.unconfirmed"
+            case StepDiscarded() if recorded.meta.command_id.startswith("conclude:"):
+                return "StepDiscarded.resolved"
+            case orders.RiskAssessed(decision="review" | "reject"):
+                return "RiskAssessed.suspicious"
+            case orders.FulfillmentPlanned() if any(item.units.quantity for item in event.backorders):
+                return "FulfillmentPlanned.backordered"
+            case payments.Authorized() if event.taken:
+                return "Authorized.prepaid"
+            case payments.Voided(amount=Money(amount=0)):
+                return "Voided.unused"
+            case payments.DisputeDecided(lost=True):
+                return "DisputeDecided.lost"
+            case returns.ReturnSettled(refunded=None, replacement_id=""):
+                return "ReturnSettled.nothing"
+            case StepSucceeded() if event.email_rejection():
+                return "StepSucceeded.unsent"
+            case ShopOrderRead() if event.successor:
+                return "ShopOrderRead.restored"
+            case CustomStepReturned():
+                return f"CustomStepReturned.{event.outcome}"
+            case _:
+                return type(event).__name__
+
+    def _sentence(self, recorded: RecordedEvent, key: str, person: str) -> Sentence:
+        subject = _SUBJECTS[key]
+        text = self.vformat(_SENTENCES[subject][key], (), self._values(recorded))
+        at = getattr(recorded.event, "at", recorded.recorded_at)
+        if subject == "actor":
+            return Sentence(at, person or "Orderwright", text)
+        if person and subject in _THIRD_PARTIES:
+            return Sentence(at, person, f"recorded that {subject} {text}")
+        return Sentence(at, subject.capitalize(), text)
+
+    def _values(self, recorded: RecordedEvent) -> dict[str, Any]:
+        """Return the event's fields, and the derived values that its sentence needs."""
+        event = recorded.event
+        values = {"parcel": f"parcel {parse_stream(recorded.stream)[2]}", "edit": edit_of(event)}
+        values |= structs.asdict(event)
+        match event:
+            case orders.HoldPlaced() | orders.HoldReleased():
+                is_generated = event.reason is orders.HoldReason.SHOP_CHANGE or not event.name.islower()
+                values["name"] = "" if is_generated else event.name
+                values["rule_reason"] = getattr(event, "rule_reason", "")
+            case orders.CancellationRequested():
+                values["units_or_order"] = event.units or "the order"
+            case orders.EditRequested():
+                values["lines"] = event.ordered_lines()
+            case orders.EditRefused():
+                values["explanation"] = structs.replace(event, code=_words(event.code) or "declined").explanation()
+            case orders.FulfillmentPlanned():
+                values["backorders"] = tuple(item.units for item in event.backorders if item.units.quantity)
+            case parcels.ShortPicked():
+                values["lost"] = event.lost()
+            case payments.Captured() | payments.CaptureFailed():
+                values["paid_for"] = f"edit {edit_of(event)}" if edit_of(event) else format_parcel(event.fulfillment_id)
+            case payments.ParcelSettled():
+                values["parcel"] = format_parcel(event.fulfillment_id)
+            case payments.RefundPromised():
+                values["shares"] = event.total()
+            case StepSucceeded() if event.email_rejection():
+                values["email"] = email_description(event.part, event.ordinal)
+                values["email_rejection"] = event.email_rejection()
+            case _ if isinstance(event, StepEvent):
+                values["job"] = describe_job(
+                    self.view, JobKey(self.view.order_id, event.step, event.part, event.ordinal)
+                )
+        return values
+
+    def convert_field(self, value: Any, conversion: str | None) -> Any:  # noqa: ANN401 - any field of an event
+        """Apply `!w` or `!i`."""
+        if not value or not conversion:
+            return value
+        return _words(value) if conversion == "w" else decode_id(value)
+
+    def format_field(self, value: Any, format_spec: str) -> str:  # noqa: ANN401 - any field of an event
+        """Write a value for people. With a `format_spec`, the value is optional."""
+        if format_spec:
+            return format_spec.replace("*", self.format_field(value, "")) if value else ""
+        match value:
+            case Money():
+                return formatting.money(value.amount, value.currency)
+            case datetime():
+                return formatting.time(self.zone, value)
+            case tuple():
+                products = [(item.quantity, self.names.get(item.sku) or decode_id(item.sku)) for item in value]
+                return " and ".join(f"{quantity} \N{MULTIPLICATION SIGN} {name}" for quantity, name in products)
+            case _:
+                return str(value)
+
+
+def _departure(event: parcels.HandedOver, parcel: parcels.Fulfillment, *, is_recorded: bool) -> str:
+    """Return the key that says how the parcel left. A worker learns of a departure from the warehouse or from a scan."""
+    if event.scan_id == COLLECTED:
+        return "HandedOver.collected"
+    if not event.is_reported():
+        return "HandedOver.accepted" if event.scan_id else "HandedOver.digital"
+    if is_recorded:
+        return "HandedOver"
+    return "HandedOver.warehouse" if parcel.created and parcel.created.sender == "service" else "HandedOver.scanned"
+
+
+def _is_carried(parcel: parcels.Fulfillment) -> bool:
+    """Return false for a store pickup or a download, which is delivered when it leaves."""
+    return bool(parcel.created and parcel.created.warehouse) and not parcel.is_pickup()
+
+
+def _may_be_assumed_delivered(parcel: parcels.Fulfillment) -> bool:
+    """Return whether a worker may have recorded the delivery after a timeout, without a report from the carrier."""
+    was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
+    return was_relabeled or not (parcel.followed and parcel.tracking)
+
+
+def _person(recorded: RecordedEvent) -> str:
+    """Return the name of the person or system that caused the event, or an empty string if Orderwright decided."""
+    meta = recorded.meta
+    actor = getattr(recorded.event, "by", "")
+    if actor in {"", MANUAL}:
+        actor = meta.actor
+    is_command = meta.command_id == meta.causation_id  # a worker's command ID also has the job's fencing token
+    is_caller = is_command and actor == meta.actor
+    return actor_name(actor) if is_caller or actor.startswith(("web:", "cli:", "api:", "shop:")) else ""
+
+
+def _words(code: str) -> str:
+    """Write a code in words. Leave out a service's free text, which may be personal data."""
+    return _WORDS.get(code, status(code)) if is_code(code) else ""
