@@ -13,24 +13,18 @@ import orjson
 
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, as_utf8
+from orderwright.application.imports import shopify_graphql
 from orderwright.application.imports.grouping import MAX_ORDER_BYTES, RecordGroups
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.imports.shopify_graphql import (
-    ORDER_GID,
-    is_graphql,
-    join_bulk_rows,
-    require_fields,
-    shopify_order,
-)
 from orderwright.application.imports.value_parsers import parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.intake.submit_report import RejectedLine
 from orderwright.domain.errors import CommandRefused
 
 READERS: Mapping[str, tuple[str, Callable[[JsonObject], ExportedOrder]]] = {
-    "shopify": ("Shopify", shopify_order),
+    "shopify": ("Shopify", shopify_graphql.shopify_order),
     "woocommerce": ("WooCommerce", WooCommerceOrder),
 }
 
@@ -52,8 +46,8 @@ class JsonFile(OrderFile):
             batches = read_documents(chunks, limit=MAX_ORDER_BYTES, key=b"\0")  # no key marks only top-level objects
             groups.load(record for batch in batches for document in batch for record in _keyed(document))
         first = next(self.records(), None)
-        if first and first.raw and is_graphql(order := _latest(first.raw)):
-            require_fields(JsonObject(order))  # all orders come from the same query
+        if first and first.raw and shopify_graphql.is_graphql(order := _latest(first.raw)):
+            shopify_graphql.require_fields(JsonObject(order))  # all orders come from the same query
 
     def records(self) -> Iterator[NumberedLine]:
         return iter(self._groups)
@@ -110,7 +104,7 @@ def _keyed(document: NumberedLine) -> Iterator[tuple[str, int, bytes]]:
 
 def _key(order: dict[str, Any], position: object) -> str:
     """Return what the versions and bulk rows of an order share, or "" for a bulk row of a nested connection."""
-    if (gid := str(order.get("__parentId", order.get("id")))).startswith(ORDER_GID):
+    if (gid := str(order.get("__parentId", order.get("id")))).startswith(shopify_graphql.ORDER_GID):
         return gid
     return (
         "" if "__parentId" in order else repr((order.get("id") or position, order.get("name"), order.get("order_key")))
@@ -122,4 +116,4 @@ def _latest(record: bytes) -> dict[str, Any]:
         at = parse_date(str(order.get("updated_at") or order.get("updatedAt") or order.get("date_modified_gmt")), UTC)
         return at.timestamp() if at else 0
 
-    return max(join_bulk_rows(orjson.loads(record))[::-1], key=updated_at)
+    return max(shopify_graphql.join_bulk_rows(orjson.loads(record))[::-1], key=updated_at)

@@ -8,16 +8,11 @@ from typing import Any
 from unicodedata import normalize
 
 from orderwright.application.amounts import parse_spreadsheet_amount
+from orderwright.application.imports import value_parsers
 from orderwright.application.imports.addresses import billing_address
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import REMOVED_LINE_STATUSES, Details, ExportedOrder, SkipReason
-from orderwright.application.imports.value_parsers import (
-    check_id,
-    parse_boolean,
-    parse_currency,
-    parse_quantity,
-)
 from orderwright.domain.errors import CommandRefused
 
 Cells = Sequence[str]
@@ -83,7 +78,7 @@ class Layout:
         """Return a cell's value for comparisons, in which `54.8` equals `54,80 €`."""
         if index in self.number_columns:
             with suppress(CommandRefused):
-                return parse_spreadsheet_amount(cell, parse_currency(currency), "", self.mapping.decimal)
+                return parse_spreadsheet_amount(cell, value_parsers.parse_currency(currency), "", self.mapping.decimal)
         return normalize("NFC", cell)
 
 
@@ -107,7 +102,7 @@ class TableOrder(ExportedOrder):
         self._fields = _texts(merged, layout.order)
 
     def number(self) -> str:
-        return check_id(self._fields["order_id"], self._layout.names[self._layout.id_column])
+        return value_parsers.check_id(self._fields["order_id"], self._layout.names[self._layout.id_column])
 
     def internal_id(self) -> str:
         text = self._fields.get("shop_order_id", "").removesuffix(".0")
@@ -166,7 +161,7 @@ class TableOrder(ExportedOrder):
 
     def amounts(self) -> ExportedAmounts:
         layout, mapping, order, column = self._layout, self._mapping, self._order, self._layout.order.get
-        self._currency = parse_currency(self._fields.get("currency") or mapping.currency)
+        self._currency = value_parsers.parse_currency(self._fields.get("currency") or mapping.currency)
         if self._fields.get("total") == "":
             raise CommandRefused(_EMPTY_IN_ALL_ROWS, field=mapping.order["total"][0])
         rows = self._distinct_rows()
@@ -239,7 +234,7 @@ class TableOrder(ExportedOrder):
         lines: dict[str | int, ExportedLine] = {}
         for number, row in enumerate(rows):
             cells = _texts(row, self._layout.line)
-            key = check_id(cells.get("line_id", ""), "line_id") or number
+            key = value_parsers.check_id(cells.get("line_id", ""), "line_id") or number
             discount = abs(self._sum(row, self._layout.line.get("discount")))
             if key not in lines:
                 if any(cells.values()):
@@ -257,7 +252,7 @@ class TableOrder(ExportedOrder):
 
     def _line(self, row: Cells, cells: Mapping[str, str], discount: int) -> ExportedLine:
         column, names = self._layout.line.get, self._mapping.line
-        quantity = parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
+        quantity = value_parsers.parse_quantity(cells["quantity"], names["quantity"][0], self._mapping.decimal)
         if quantity and not (cells.get("amount") or cells.get("unit_price")):
             raise CommandRefused(
                 "is empty; enter the price, or write 0 for a free item",
@@ -271,7 +266,7 @@ class TableOrder(ExportedOrder):
                 field=names["fulfillment_status"][0],
             )
         return ExportedLine(
-            sku=check_id(cells.get("sku", ""), "sku"),
+            sku=value_parsers.check_id(cells.get("sku", ""), "sku"),
             name=cells.get("name", ""),
             quantity=quantity,
             amount=self._sum(row, column("amount")) + self._sum(row, column("unit_price"), quantity) - discount,
@@ -319,7 +314,7 @@ def _texts(row: Cells, fields: Mapping[str, list[int]]) -> dict[str, str]:
 
 
 def _is_digital(line: Mapping[str, str]) -> bool:
-    return not parse_boolean(line.get("requires_shipping") or "true", "requires_shipping")
+    return not value_parsers.parse_boolean(line.get("requires_shipping") or "true", "requires_shipping")
 
 
 def _status_rules(mapping: TableMapping, indexes: Mapping[str, int]) -> dict[int, dict[str, SkipReason | None]]:

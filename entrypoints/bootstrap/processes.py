@@ -21,12 +21,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
-from orderwright.entrypoints.bootstrap.process_config import (
-    breaker_limits,
-    check_business_rules,
-    default_name,
-    worker_settings,
-)
+from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.process_tuning import fit_to_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.messaging.broker import Broker
@@ -68,7 +63,7 @@ def step_worker(
     if gateways is None:
         runtime.gateway.require_settings()
     log_durability(runtime.storage.durability())
-    check_business_rules(runtime.settings)
+    process_config.check_business_rules(runtime.settings)
     steps, inbox = set(steps), None
     steps |= {step for step, definition in DEFINITIONS.items() if definition.implied_by in steps}
     if gateways is None and runtime.gateway.payment_features.lists_events and Step.SYNC in steps:
@@ -80,7 +75,7 @@ def step_worker(
     )
     gateways = replace(gateways, custom_steps=runtime.gateway.custom_steps())
     process = build_worker_process(
-        name or default_name("worker"),
+        name or process_config.default_name("worker"),
         steps,
         live=runtime.live_settings.watcher(),
         store=runtime.storage.store(),
@@ -231,7 +226,7 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
     )
 
     def apply_settings(effective: EffectiveSettings) -> None:
-        breakers.set_limits(breaker_limits(effective.settings))
+        breakers.set_limits(process_config.breaker_limits(effective.settings))
         process.pause(effective.paused)
 
     runtime.live_settings.watcher().on_change(apply_settings)
@@ -256,7 +251,7 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
     inbox: "InboxProcessor | None" = None,
 ) -> WorkerProcess:
     """Build a worker for these steps that applies live settings changes."""
-    settings = worker_settings(live.current(), name, frozenset(steps))
+    settings = process_config.worker_settings(live.current(), name, frozenset(steps))
     dlq_publisher = broker.publisher()
     dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
     queues = [queue_of(step) for step in sorted(settings.steps)]
@@ -284,9 +279,9 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
         telemetry.metrics.export_limits(worker.calls.limits)
 
     def apply_settings(effective: EffectiveSettings) -> None:
-        breakers.set_limits(breaker_limits(effective.settings))
+        breakers.set_limits(process_config.breaker_limits(effective.settings))
         rate_limiter.set_rates(effective.rates)
-        worker.apply_settings(worker_settings(effective, name, settings.steps))
+        worker.apply_settings(process_config.worker_settings(effective, name, settings.steps))
 
     live.on_change(apply_settings)
     unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)

@@ -7,11 +7,13 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.queries.display_formatting import counted
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_bulk import current_operator
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
+from orderwright.entrypoints.cli.output import to_json
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
@@ -204,8 +206,6 @@ def export(
     Each order's `label_files` holds its shipping and return labels, with the `content` encoded as Base64. From a
     message with several people's orders, only the customer's are exported.
     """
-    from orderwright.entrypoints.cli.output import to_json
-
     with cli.runtime() as runtime:
         customer = _find_customer(runtime, customer_id, email, order)
         document, possible = runtime.customers.export().document(customer, dead_letter or ())
@@ -221,8 +221,6 @@ def prune(cli: Cli, *, dry_run: DryRun = False) -> None:
     guest with the same order ID. Export and erasure do not follow such a link, but the dashboard's search does.
     `doctor` checks 1,000 keys, or all keys with --verify-all. No downtime is needed.
     """
-    from orderwright.domain.errors import CommandRefused
-
     with cli.runtime() as runtime:
         links = runtime.customers.email_links(scan_events=True)  # a damaged read model must not cost a customer's key
         if links.has_plain_text():

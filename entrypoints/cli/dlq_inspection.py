@@ -16,6 +16,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -139,8 +140,6 @@ def export(
     limit: Annotated[int | None, typer.Option(help="maximum number of dead letters", min=1, show_default=False)] = None,
 ) -> None:
     """Export dead letters as JSON Lines with base64 bodies. The output may contain customer names and addresses."""
-    from orderwright.entrypoints.cli.output import to_json
-
     cli.echo("note: message bodies and headers may contain personal data; store the export securely")
     count = 0
     with cli.runtime() as runtime:

@@ -4,6 +4,7 @@ The service types are payment, carrier, warehouse, email and risk. A subcommand 
 type.
 """
 
+import json
 import sys
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -116,8 +117,6 @@ def openapi(
     ] = None,
 ) -> None:
     """Print the OpenAPI 3.1 specification that a custom HTTP service must implement."""
-    import json
-
     from orderwright.entrypoints.bootstrap import service_protocol
 
     typer.echo(json.dumps(service_protocol(name or ""), indent=2))

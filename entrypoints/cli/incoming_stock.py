@@ -13,6 +13,7 @@ import typer
 from orderwright.application import stock_and_cancellation_csv as files
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
@@ -186,8 +187,6 @@ def incoming(
 
 
 def _date(text: str | None) -> date | None:
-    from orderwright.application.time_input import parse_date
-
     try:
         return None if text is None else parse_date(text, field="--date")
     except CommandRefused as error:

@@ -1,5 +1,6 @@
 """`orderwright jobs`: inspect the job queue and rebuild it from events."""
 
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -46,8 +47,6 @@ def job_row(job: "JobRow") -> dict[str, Any]:
 @command(app, "rebuild", data=True)
 def rebuild(cli: Cli) -> None:
     """Recreate missing jobs from the events. Safe while workers are running."""
-    from dataclasses import asdict
-
     with cli.runtime() as runtime, progress("reading events") as show:
         result = runtime.maintenance.rebuild_job_queue(show)
     cli.object(asdict(result))
@@ -56,8 +55,6 @@ def rebuild(cli: Cli) -> None:
 @command(app, "audit", data=True)
 def audit(cli: Cli) -> int:
     """List open orders that are stuck because no job is queued for them. Exits with code 1 if there are any."""
-    from dataclasses import asdict
-
     with cli.runtime() as runtime, progress("reading events") as show:
         stuck = runtime.queries.jobs.stuck_orders(show)
     rows = [asdict(order) for order in stuck]

@@ -11,7 +11,9 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
+from orderwright.domain.process import awaited, is_open
 from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.values import subtract_units
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
@@ -139,7 +141,6 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
     from orderwright.domain.process.payments.money_owed import money_owed
-    from orderwright.domain.values import subtract_units
 
     next_at = time.monotonic() + REPORT_INTERVAL_S
     while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
@@ -160,8 +161,6 @@ def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, b
 
 def _describe_wait(order_id: str, view: "OrderView") -> str:
     """Describe what the cancellation is waiting for."""
-    from orderwright.domain.process import awaited, is_open
-
     for step, part, ordinal in view.process.failed:
         if is_open(view, JobKey(view.order_id, step, part, ordinal)):
             term = shlex.quote(f"order={decode_id(order_id)}")

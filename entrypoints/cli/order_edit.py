@@ -89,8 +89,6 @@ def edit(  # noqa: PLR0913 - one argument per option
 
 def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> Swap:
     """Parse `LINE[xQUANTITY]:SKU[:AMOUNT]`. The last of several colons always starts the amount, which may be empty."""
-    from orderwright.domain.order.editing import Swap
-
     if not (match := _SWAP.fullmatch(text)):
         raise Usage(f"--swap {text}: expected LINE:SKU or LINE:SKU:AMOUNT, such as 1:SHIRT-L")
     sku, price, amount = match["sku"] or match["plain_sku"], match["amount"], None
@@ -108,8 +106,6 @@ def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> Swap:
 
 def parse_add(text: str, currency: str) -> NewLine:
     """Parse `SKU:QUANTITY:AMOUNT`. All other colons belong to the SKU."""
-    from orderwright.domain.order.editing import NewLine
-
     if not (match := _ADD.fullmatch(text)):
         raise Usage(f"--add {text}: expected SKU:QUANTITY:AMOUNT, such as SOCKS:2:9.90")
     amount = _parse_amount(match["amount"], currency, f"--add {text}")

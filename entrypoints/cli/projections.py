@@ -1,6 +1,7 @@
 """`orderwright projections`: monitor and manage the projections that build read models from events."""
 
 from dataclasses import asdict
+from time import monotonic, sleep
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -199,8 +200,6 @@ def partition(
 
 
 def _wait_for_repartition(projections: "Projections", names: list[str] | None, wait_s: float) -> bool:
-    from time import monotonic, sleep
-
     deadline = monotonic() + wait_s
     while monotonic() < deadline:
         if all(projection.wanted is None for projection in projections.status(names)):

@@ -10,6 +10,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
+from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -213,8 +214,6 @@ def watch(
     ] = None,
 ) -> None:
     """Print the current settings version and each later change, until Ctrl-C."""
-    from orderwright.entrypoints.cli.output import to_json
-
     with cli.runtime() as runtime:
         editor, next_revision = runtime.live_settings.editor(), runtime.live_settings.subscribe()
         last_version = max(0, editor.current().version - 1)

@@ -1,5 +1,6 @@
 """`orderwright simulator`: serve fake external services for development and testing."""
 
+import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -100,8 +101,6 @@ def _heartbeat(cli: Cli) -> "Heartbeat | NullHeartbeat":
 
 
 def _parse_behavior(cli: Cli, text: str, latency_ms: int | None) -> "Behavior":
-    import json
-
     from pydantic import ValidationError
 
     from orderwright.entrypoints.bootstrap.simulator import Behavior

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Response
 
+from orderwright.application.api.operation import BASE_PATH
+from orderwright.application.api.submission import MAX_REQUEST_BYTES
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.domain.errors import Misconfigured, Transient
@@ -102,8 +104,6 @@ class Mount(NamedTuple):
 
 
 def _api(runtime: Runtime) -> Mount:
-    from orderwright.application.api.operation import BASE_PATH
-    from orderwright.application.api.submission import MAX_REQUEST_BYTES
     from orderwright.entrypoints.web.api.app import ApiApplication
 
     limit = MAX_REQUEST_BYTES + 1  # it is exclusive
@@ -117,8 +117,6 @@ def _metrics(runtime: Runtime) -> Mount:
 
 
 def _webhooks(runtime: Runtime) -> Mount:
-    from orderwright.application.api.submission import MAX_REQUEST_BYTES
-
     application, processor = create_webhooks(runtime)
     # A shop's webhook contains the whole order, and WooCommerce disables a webhook that is refused repeatedly.
     limit = MAX_REQUEST_BYTES + 1 if runtime.settings.shops else MAX_BODY_BYTES

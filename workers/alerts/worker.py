@@ -20,16 +20,9 @@ from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.domain.errors import StoreUnavailable, Transient
+from orderwright.workers.alerts import throttling
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult
-from orderwright.workers.alerts.throttling import (
-    AlertEmail,
-    AlertState,
-    due_email,
-    record_scan,
-    record_sent,
-    start_schedule,
-)
 
 if TYPE_CHECKING:
     from orderwright.application.leases.manager import Lease, LeaseManager
@@ -71,7 +64,7 @@ class AlertWorker:
         self._lease: Lease | None = None
         self._is_leader = True
         self._store_reachable = False
-        self._state = self._stored = AlertState()
+        self._state = self._stored = throttling.AlertState()
 
     def stop(self) -> None:
         """Ask `run` to return."""
@@ -97,10 +90,13 @@ class AlertWorker:
         scan, now = self._scan(), self._clock()
         if not self._check_leadership():  # the lease may have expired during the scan
             return
-        state = record_scan(
-            start_schedule(self._load_state(), now, hour=self._hour), scan.alerts, now, complete=scan.complete
+        state = throttling.record_scan(
+            throttling.start_schedule(self._load_state(), now, hour=self._hour),
+            scan.alerts,
+            now,
+            complete=scan.complete,
         )
-        email = due_email(state, now, hour=self._hour, daily=scan.complete)
+        email = throttling.due_email(state, now, hour=self._hour, daily=scan.complete)
         self._save_state(state if email is None else self._send(email, state, now))
 
     def _check_leadership(self) -> bool:
@@ -113,7 +109,7 @@ class AlertWorker:
             self._store_reachable = False
         return self._is_leader
 
-    def _send(self, email: AlertEmail, state: AlertState, now: datetime) -> AlertState:
+    def _send(self, email: throttling.AlertEmail, state: throttling.AlertState, now: datetime) -> throttling.AlertState:
         """Send the email and return the new state, which is unchanged if sending failed."""
         try:
             stats = self._channel.daily_stats(*email.period) if email.period else None
@@ -123,20 +119,20 @@ class AlertWorker:
             log.warning("could not send the alert email; will retry", reason=error.reason)
             return state
         log.info("alert email sent", subject=subject)
-        return record_sent(state, email, now)
+        return throttling.record_sent(state, email, now)
 
-    def _load_state(self) -> AlertState:
+    def _load_state(self) -> throttling.AlertState:
         """Return the stored state if another worker changed it, else the local state, which may be newer."""
         try:
             text = self._channel.state_store().read()
         except StoreUnavailable:
             return self._state
-        stored = msgspec.json.decode(text, type=AlertState) if text else AlertState()
+        stored = msgspec.json.decode(text, type=throttling.AlertState) if text else throttling.AlertState()
         if stored != self._stored:
             self._state = self._stored = stored
         return self._state
 
-    def _save_state(self, state: AlertState) -> None:
+    def _save_state(self, state: throttling.AlertState) -> None:
         self._state = state
         if state == self._stored or self._lease is None:
             return
@@ -147,7 +143,7 @@ class AlertWorker:
             log.warning("could not save the alert state; will retry", reason=error.reason)
 
 
-def _idempotency_key(email: AlertEmail, state: AlertState) -> str:
+def _idempotency_key(email: throttling.AlertEmail, state: throttling.AlertState) -> str:
     """Return a key that is equal for emails that report the same changes."""
     alerts = [(name, state.known[name].since.isoformat()) for name in (*email.new, *email.resolved)]
     return f"watch:{email.period and email.period[1].isoformat()}:{alerts}"
