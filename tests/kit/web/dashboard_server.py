@@ -43,16 +43,16 @@ class DashboardServer:
         """Submit orders and wait until processing is idle, with the given simulator behavior."""
         if behavior:
             self._simulator.behave(**behavior)
-        with OrderProducer.connect(self.database) as producer:
-            lines = [{"sku": sku, "quantity": 2, "amount": 500}]
-            outcomes = list(
-                producer.submit_many(
-                    order_line(0, order_id=order_id, **{"lines": lines, **fields}) for order_id in order_ids
-                )
-            )
-        assert len(outcomes) == len(order_ids)
-        await_that(self.is_idle, within_s=60)
+        lines = [{"sku": sku, "quantity": 2, "amount": 500}]
+        self.submit([order_line(0, order_id=order_id, **{"lines": lines, **fields}) for order_id in order_ids])
         self._simulator.reset()
+
+    def submit(self, documents: list[bytes]) -> None:
+        """Submit order documents and wait until processing is idle."""
+        with OrderProducer.connect(self.database) as producer:
+            outcomes = list(producer.submit_many(documents))
+        assert len(outcomes) == len(documents)
+        await_that(self.is_idle, within_s=120)
 
     def is_idle(self) -> bool:
         """Return whether no job is due or running and the read models are up to date."""
@@ -65,16 +65,21 @@ class DashboardServer:
         await_that(self.is_idle)
         return [row[0] for row in self._simulator.rows(f"SELECT amount FROM {table} WHERE order_id = ?", order_id)]
 
+    def ledger_by_order(self, table: str) -> dict[str, int]:
+        """Return each order's sum of captures, voids or refunds at the gateway, once the worker is idle."""
+        await_that(self.is_idle, within_s=120)
+        return dict(self._simulator.rows(f"SELECT order_id, sum(amount) FROM {table} GROUP BY order_id"))
+
     def valid_labels(self, order_id: str) -> list[str]:
         """Return the tracking numbers of the order's labels that the carrier has not refunded."""
         await_that(self.is_idle)
         query = "SELECT tracking FROM labels WHERE fulfillment_id LIKE ? || '+%' AND refunded_at IS NULL"
         return [row[0] for row in self._simulator.rows(query, order_id)]
 
-    def receive(self, *skus: str) -> None:
-        """Add 10 units of each SKU to the stock."""
+    def receive(self, *skus: str, units: int = 10) -> None:
+        """Add units of each SKU to the stock."""
         for sku in skus:
-            self._runtime.handler().execute(ReceiveStock("MAIN", sku, 10, delivery="extra"), actor="test")
+            self._runtime.handler().execute(ReceiveStock("MAIN", sku, units, delivery="extra"), actor="test")
 
     def allocated(self, sku: str) -> int:
         await_that(self.is_idle)
