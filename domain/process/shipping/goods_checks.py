@@ -208,6 +208,9 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
         case "delay":
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
+        case "count" if any(asked.cause == "removal" and asked.at == check.request.at for asked in parcel.checks):
+            problem = f"A count at {warehouse} may have missed {units} before that was taken out of parcel {number}"
+            return problem, "If the stock is too low, count it again. Then dismiss this item.", (dismiss, *counts)
         case "count":
             problem = f"A write-off removed {units} at {warehouse} while parcel {number} or others may have been packed"
             return problem, _COUNT_ACTION, (dismiss, *counts)
