@@ -27,4 +27,5 @@ UNION (SELECT sku FROM skus WHERE known AND lower(sku) >= lower(%(sku)s COLLATE 
 UNION (SELECT sku FROM skus WHERE known AND lower(sku) < lower(%(sku)s COLLATE "C") ORDER BY lower(sku) DESC LIMIT 20)
 
 -- name: named
-SELECT sku FROM product_names_v1 WHERE name ~ ALL (%(patterns)s::text[]) ORDER BY sku LIMIT %(limit)s
+SELECT sku FROM product_names_v1 -- unsorted, so that the scan is sequential and can stop early
+WHERE name ~ ALL (%(patterns)s::text[]) LIMIT %(limit)s

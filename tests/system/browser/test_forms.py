@@ -66,6 +66,8 @@ def test_short_pick_names_the_whole_write_off(shop, user):
 def test_stock_is_received_and_adjusted(shop, user):
     user.visit("/stock?sku=NAIL")
     user.click_link("Receive stock")
+    assert user.invalid_field() == ("NAIL", "The SKU NAIL is unknown.")
+    user.browser.find_element("name", "accepted:sku").click()
     user.fill("D-2", "Delivery ID")
     user.fill("1.000" + Keys.ENTER, "Units")
     assert user.invalid_field()[0] == "1.000"
@@ -157,7 +159,12 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.click_link("Warehouse")
     user.wait_for_text("SHIRT-M")
     open_form(user, "SIZE", "Edit items")
-    user.fill("SHIRT-L" + Keys.ENTER, "Swap for SKU")
+    user.fill("shirt-l" + Keys.ENTER, "Swap for SKU")
+    assert user.invalid_field() == ("shirt-l", "The SKU shirt-l is unknown. Did you mean SHIRT-L?")
+    user.fill("shirt", "Swap for SKU")
+    user.wait_for_text("10 available", "9 available")
+    user.keys(Keys.DOWN, Keys.ENTER)  # selects the first suggestion, without submitting the form
+    user.click_button("Review")
     user.wait_for_text(f"1 {TIMES} SHIRT-L for €25.00", "Its contents change")
     assert shop.valid_labels("SIZE") == [old_label]
     user.confirm("Edit the order, for a new total of €25.00")

@@ -57,6 +57,8 @@ def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop,
     admin.follow(admin.submit("/order/o1", "/receive-return/1/"))
     catch_up(database)
     review = admin.review("/attention", "/settle-return/1/", resolution="replace", **{"sku-1": "pot"})
+    assert "The SKU pot is unknown" in text(review)
+    review = admin.confirm(review, **{"accepted:sku-1": "pot"})
     assert "cup is exchanged for pot" in text(review)
     admin.follow(admin.confirm(review))
     assert [item.status for item in shop.view("o1").returns.by_number.values()] == ["settled", "rejected", "cancelled"]
