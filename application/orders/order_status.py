@@ -11,6 +11,7 @@ from orderwright.application.queries.display_formatting import (
     describe_service,
     describe_step,
     format_duration,
+    in_words,
     spaced,
 )
 from orderwright.domain.bundles import as_ordered
@@ -126,10 +127,10 @@ def describe_custom_steps(view: OrderView) -> BlockingReason | None:
     for status, outcome in (("refused", "was refused"), ("timed_out", "timed out")):
         if task := next((task for task in tasks(view) if task.run.status == status), None):
             message = f"The step {task.label} {outcome}. An operator must retry, complete or skip it."
-            return BlockingReason("stuck", message, task.run.reason, for_staff=_in_words(message))
+            return BlockingReason("stuck", message, task.run.reason, for_staff=in_words(message))
     waiting = [task.label for task in tasks(view) if task.run.status == "waiting"]
     message = f"Waiting for the step {' and the step '.join(waiting)}."
-    return BlockingReason("moves", message, for_staff=_in_words(message)) if waiting else None
+    return BlockingReason("moves", message, for_staff=in_words(message)) if waiting else None
 
 
 def describe_backorder(view: OrderView, promise: Promise) -> BlockingReason | None:
@@ -171,7 +172,7 @@ def _stuck(
     """Return the status of an order that cannot continue without an operator, or None."""
     if dead := next((job for job in jobs if job.state == "dead"), None):
         message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
-        for_staff = f"Orderwright could not {_in_words(_step(dead))}, and has stopped trying."
+        for_staff = f"Orderwright could not {in_words(_step(dead))}, and has stopped trying."
         return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
     if unpaid:
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
@@ -200,7 +201,7 @@ def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
             attempt = f" (attempt {job.attempts})" if job.attempts > 1 else ""
             doing = f"trying to {_step(job)}{attempt}."
             message = f"In progress: a worker is {doing}"
-            for_staff = f"In progress: {_in_words(doing)}"
+            for_staff = f"In progress: {in_words(doing)}"
             return BlockingReason("moves", message, _last_error(job), worker=worker, for_staff=for_staff)
     return None
 
@@ -218,7 +219,7 @@ def _blocked_by_breaker(
                 f"Waiting to {_step(job)}: the circuit breaker for {service} is {spaced(breaker.state)} "
                 f"({counted(breaker.waiting, 'job')} waiting)."
             )
-            for_staff = f"Waiting to {_in_words(_step(job))}, because requests to {service} are paused."
+            for_staff = f"Waiting to {in_words(_step(job))}, because requests to {service} are paused."
             return BlockingReason("waits", message, breaker.why, for_staff=for_staff)
     return None
 
@@ -235,10 +236,10 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
     if waited > OVERDUE_AFTER:
         start = f"Waiting for {format_duration(waited.total_seconds())} to {step}:"
         message = f"{start} no worker has claimed the job.{attempts}"
-        for_staff = f"{_in_words(start)} processing is delayed.{attempts}"
+        for_staff = f"{in_words(start)} processing is delayed.{attempts}"
         return BlockingReason("waits", message, _last_error(job), for_staff=for_staff)
     message = f"Queued: the next free worker will {step}.{attempts}"
-    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {_in_words(step)}.{attempts}")
+    return BlockingReason("moves", message, _last_error(job), for_staff=f"Next step: {in_words(step)}.{attempts}")
 
 
 def _waiting(
@@ -271,7 +272,7 @@ def _waiting(
         job = scheduled[0]
         message = f"Next step: {_step(job)}.{_attempts_suffix(job)} Planned for"
         tone = "waits" if job.last_error else "moves"
-        return BlockingReason(tone, message, _last_error(job), job.due_at, for_staff=_in_words(message))
+        return BlockingReason(tone, message, _last_error(job), job.due_at, for_staff=in_words(message))
     if order.outcome is not None:
         return _closed(order.outcome, order.parcel_details)
     message = "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit."
@@ -299,11 +300,6 @@ def _closed(outcome: str, parcels: Sequence[dict[str, Any]]) -> BlockingReason:
 
 def _step(job: JobRow) -> str:
     return describe_step(job.key.step, job.dependency)
-
-
-def _in_words(text: str) -> str:
-    """Spell the name of a custom step, such as `laser-engraving`, as separate words."""
-    return spaced(text).replace("-", " ")
 
 
 def _attempts_suffix(job: JobRow) -> str:

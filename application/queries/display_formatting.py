@@ -23,8 +23,8 @@ _UNITS = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 def describe_service(dependency: str) -> str:
     """Return a noun phrase for the service behind a circuit breaker."""
     kind, _, name = dependency.partition(":")
-    named = {"step": f"the custom step {name}", "shop": f"the shop {name}"}
-    return named.get(kind) or SERVICES.get(dependency, dependency)
+    named = {"step": f"the custom step {name}", "shop": f"the shop {name}", "warehouse": f"the warehouse {name}"}
+    return SERVICES.get(dependency) or named.get(kind, dependency)
 
 
 def describe_step(step: str, dependency: str) -> str:
@@ -53,6 +53,11 @@ def counted(count: int, noun: str) -> str:
 def spaced(name: str) -> str:
     """Replace the underscores in an identifier with spaces."""
     return name.replace("_", " ")
+
+
+def in_words(text: str) -> str:
+    """Spell a name such as `laser-engraving` as separate words."""
+    return spaced(text).replace("-", " ")
 
 
 def format_money(amount: int, currency: str) -> str:

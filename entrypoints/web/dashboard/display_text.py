@@ -4,13 +4,22 @@ import re
 from collections.abc import Mapping
 
 from orderwright.application.projections.query_interface import Problem
-from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, spaced
+from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.job_descriptions import describe_job
 
-__all__ = ["STEPS", "decode_id", "describe_job", "describe_service", "spaced"]  # templates use these imported names
+__all__ = [
+    "PLACEHOLDER",
+    "STEPS",
+    "decode_id",
+    "describe_job",
+    "describe_service",
+    "in_words",
+    "spaced",
+]  # templates use these imported names
 
 SHOP_PAGES: Mapping[str, str] = {
     "attention": "Home",
@@ -57,11 +66,9 @@ STAGES: Mapping[str, str] = {
     "closed": "processing is complete",
 }
 TONES: Mapping[str, str] = {
-    **dict.fromkeys(("paid", "delivered", "fulfilled", "closed", "running"), "success"),
-    **dict.fromkeys(
-        ("authorized", "planned", "labelled", "picking", "handed_over", "partial", "partially_paid"), "info"
-    ),
-    **dict.fromkeys(("held", "backordered", "cancelling", "returned", "half_open", "recovering"), "warning"),
+    **dict.fromkeys(("paid", "delivered", "closed", "running"), "success"),
+    **dict.fromkeys(("authorized", "planned", "labelled", "picking", "handed_over", "partially_paid"), "info"),
+    **dict.fromkeys(("returned", "half_open", "recovering"), "warning"),
     **dict.fromkeys(("unpaid", "overcharged", "lost", "dead", "open", "stopped"), "danger"),
 }
 """Badge colors by status. Other statuses are gray."""
@@ -193,8 +200,10 @@ def kind_label(kind: Kind) -> str:
 def problem_tag(problem: Problem) -> str:
     """Return the short form of a problem for the order list."""
     if problem.step:
-        return f"could not {describe_step(problem.step, problem.name)}"
-    return f"hold: {status(problem.name)}" if problem.kind == Kind.HOLD and problem.name else spaced(problem.tag)
+        return f"could not {in_words(describe_step(problem.step, problem.name))}"
+    if problem.kind == Kind.HOLD and problem.name:
+        return f"hold: {in_words(re.sub('^shop-(?=[0-9])', 'shop change ', problem.name)).lower()}"
+    return in_words(problem.tag)
 
 
 def email_description(part: int, ordinal: int) -> str:

@@ -29,6 +29,7 @@ _REPLACEMENTS = (
     (r"\bhold shop-([0-9]+)\b", r'hold "shop change \1"'),
     (r"\bshop-([0-9]+): shop change", r"shop change \1"),
     (r"\b(shop|fraud)-(status|review|warning): [a-z ]+", r"\1 \2"),
+    (r": \[encrypted note\]", ""),
     (r"\bdead letter\b", "failed step"),
     (r"\b(?:a worker|the connector)\b", "Orderwright"),
     (r"(?<=[Tt]he )(?:payment )?gateway\b", "payment provider"),

@@ -1,7 +1,7 @@
 """The actions at the top of the dashboard's order page: one main action for the order's state, and a menu."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from orderwright.application.orders.order_detail import OrderDetail
@@ -9,6 +9,8 @@ from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
+from orderwright.domain.process.core.actions import Action
+from orderwright.domain.process.core.attention_item import Item
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.surplus import cancelled_surplus
@@ -18,15 +20,16 @@ from orderwright.entrypoints.web.dashboard.action_buttons import Button, buttons
 
 
 class OrderActions(NamedTuple):
-    """`refunds` are the answers to one question, "Return or refund", which `refund_is_main` makes the main action."""
+    """The main action is `main`, or `advised` beside the first problem, or the question "Return or refund"."""
 
     main: Button | None
+    advised: Button | None
     others: list[Button]
-    refunds: list[Button]
+    refunds: list[Button]  # the answers to that question
     refund_is_main: bool
 
 
-def order_actions(order: OrderDetail, *, has_problems: bool) -> OrderActions:
+def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_step: bool) -> OrderActions:
     """Return the actions that can change the order now. The problems that the page lists have their own buttons."""
     view = order.view
     target = {"order_id": order.summary.order_id}
@@ -44,16 +47,19 @@ def order_actions(order: OrderDetail, *, has_problems: bool) -> OrderActions:
         (Button("hold_form", "Hold", target), is_unshipped),
         (Button("cancel_form", "Cancel order", target), is_unshipped),
     )
+    has_problems = has_failed_step or bool(problems)
     if order.unpaid:
         main = collect
     elif has_problems:
         main = None
     elif is_held:
-        main = _advised_for_hold(view)
+        main = _first_step(hold_advice(view, next(iter(view.order.holds)))[1])
     else:
         main = next(_awaited_actions(order), edit if can_edit else None)
     others = [button for button, is_possible in candidates if is_possible and not (main and main.route == button.route)]
-    return OrderActions(main, others, list(_refunds(order)), refund_is_main=not (main or has_problems or is_held))
+    advised = _first_step(problems[0].actions) if problems and not (main or has_failed_step) else None
+    refund_is_main = not (main or has_problems or is_held)
+    return OrderActions(main, advised, others, list(_refunds(order)), refund_is_main)
 
 
 def cancellable_units(view: OrderView) -> Counter[int]:
@@ -61,11 +67,10 @@ def cancellable_units(view: OrderView) -> Counter[int]:
     return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
-def _advised_for_hold(view: OrderView) -> Button | None:
-    """Return the first step of the oldest hold's advice, unless it has a condition or the dashboard has no form."""
-    _, actions = hold_advice(view, next(iter(view.order.holds)))
-    [button] = buttons(actions[:1])
-    return None if actions[0].when or button.route == "order" else button
+def _first_step(advice: Sequence[Action]) -> Button | None:
+    """Return the button of the first advised action, unless that has a condition or only shows or dismisses."""
+    unconditional = [action for action in advice[:1] if action.when is None]
+    return next((button for button in buttons(unconditional) if button.route not in {"order", "dismiss_form"}), None)
 
 
 def _awaited_actions(order: OrderDetail) -> Iterator[Button]:
@@ -99,7 +104,9 @@ def _refunds(order: OrderDetail) -> Iterator[Button]:
     for number in eligibility.shipped_parcels(view):
         if eligibility.claimable_units(view, number):
             yield Button(
-                "resolve_parcel_form", f"Parcel {number} is lost, damaged or back", {**target, "number": number}
+                "resolve_parcel_form",
+                f"Parcel {number} is lost, damaged or undeliverable",
+                {**target, "number": number},
             )
     if refundable_amount(view) > 0:
         yield Button("refund_form", "Refund without a return", target)

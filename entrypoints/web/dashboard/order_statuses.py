@@ -8,8 +8,8 @@ from orderwright.domain.values import NO_ADDRESS
 from orderwright.entrypoints.web.dashboard.display_text import TONES
 
 PAYMENTS: Mapping[str, str] = {
-    "none": "pending",
-    "authorized": "approved",
+    "none": "payment pending",
+    "authorized": "payment approved",
     "partially_paid": "partly paid",
     "paid": "paid",
     "partially_refunded": "partly refunded",
@@ -37,10 +37,13 @@ def payment(order: OrderSummary) -> tuple[str, str]:
 
 def delivery(order: OrderSummary) -> tuple[str, str]:
     """Return the status of the least advanced goods. The steps before the warehouse's work all count as processing."""
+    if order.outcome and any(parcel["state"] == "handed_over" for parcel in order.parcel_details):
+        return _STAGES["handed_over"]  # cancelled goods that staff accepted as shipped
     if order.stage in {"delivered", "closed"}:
         if has_undelivered(order.parcel_details):
             return "partly delivered" if order.units_delivered else "not delivered", "warning"
-        return "collected" if order.country == NO_ADDRESS.country else "delivered", "success"
+        is_pickup = order.country == NO_ADDRESS.country and order.parcels > 0  # a download has no parcel
+        return "collected" if is_pickup else "delivered", "success"
     if order.fulfillment == "partial" and order.stage not in {"held", "cancelling"}:
         return "partly shipped", "info"
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]

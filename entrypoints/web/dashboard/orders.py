@@ -57,6 +57,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.order_story import tell_story
+from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -102,7 +103,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
         "problems": problems,
-        "actions": None if as_of else order_actions(order, has_problems=bool(problems or dead_letters)),
+        "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
         "statuses": order_statuses,
         "product_names": {
             decode_id(line.sku): line.name for line in named.placed.lines_by_number().values() if line.name
@@ -130,7 +131,7 @@ def show(context: RequestContext, order_id: str) -> Page:
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action on the order, or on its parcel `number`."""
     revealed = name == "address" and context.shows_personal_data()
-    order = _load(context, order_id, revealed=revealed)
+    order = with_names(context, _load(context, order_id, revealed=revealed))
     data = {
         "order_id": order_id,
         "order": order.summary,

@@ -4,14 +4,19 @@ import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from psycopg.sql import SQL
 
 from orderwright import commands as c
+from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.order import HoldReason
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.dashboard.formatting import day
+from orderwright.entrypoints.web.dashboard.order_list import TABS
+from orderwright.infrastructure.postgres.database import connect
+from orderwright.infrastructure.postgres.projections.order_list import statements
 from orderwright.models import BundleComponent
 from tests.kit.orders import order_document
 from tests.kit.web.browser import Browser, ParsedPage
@@ -23,6 +28,20 @@ WARNING = re.compile(r'class="(?:status (?:waits|stuck)|badge (?:warning|danger)
 MACHINERY = re.compile(
     r"orderwright [a-z]|`|\b[a-z]+_[a-z]+\b|\b(?:web|cli|step):\w|ship-(?:partial|complete)|dead letter"
 )
+
+# One order in 20 is open. Few of those are held or backordered, and they are the oldest.
+MANY_ORDERS = """
+INSERT INTO order_summary_v1 (order_id, customer_id, country, currency, payment, fulfillment, holds, stage, outcome,
+    cancelling, failed_steps, total, authorized, captured, voided, lines, units, units_cancelled, units_backordered,
+    units_shipped, units_delivered, parcels, parcel_details, placed_at, updated_at, placed_position, position, last_event)
+SELECT 'o' || n, 'c', 'DE', 'EUR', payment, fulfillment, '{}', stage, CASE stage WHEN 'closed' THEN 'delivered' END,
+    false, '{}', 1, 1, 1, 0, 1, 1, 0, (stage = 'backordered')::int, 0, 0, 0, '[]', now(), now(), n, n, 'OrderPlaced'
+FROM generate_series(1, %(orders)s) AS n
+JOIN (VALUES
+    (0, 0.001, 'authorized', 'backordered', 'backordered'), (0.001, 0.002, 'authorized', 'unfulfilled', 'held'),
+    (0.002, 0.95, 'paid', 'delivered', 'closed'), (0.95, 0.99, 'paid', 'fulfilled', 'handed_over'),
+    (0.99, 1, 'authorized', 'unfulfilled', 'labelled')
+) AS share (low, high, payment, fulfillment, stage) ON n > low * %(orders)s AND n <= high * %(orders)s"""
 
 
 @pytest.fixture(scope="session")
@@ -92,15 +111,16 @@ def test_a_normal_order_has_one_main_action_and_no_warning_at_any_stage(staff):
         assert not WARNING.findall(html)
 
     staff.pipeline.client.submit(order_document("o1", CUP, service="express"))
-    check("pending processing", "Next step: ", "Edit items")
+    check("payment pending processing", "Next step: ", "Edit items")
     staff.pipeline.run_until_idle()
     check("approved to ship", "Waiting for the warehouse to ship parcel 1.", "Ship parcel 1")
     staff.do(c.ShipParcel("o1", parcel=1))
     check("paid in transit", "In transit: parcel 1.", "Return or refund")
     staff.do(c.RecordDelivery("o1", parcel=1, outcome="delivered"))
     check("paid delivered", "This order is complete.", "Return or refund")
-    assert "Return or refundThe customer returns items Parcel 1 is lost, damaged or back Refund without" in text(
-        staff.html()
+    assert (
+        "Return or refundThe customer returns items Parcel 1 is lost, damaged or undeliverable Refund without"
+        in text(staff.html())
     )
     staff.do(c.CreateReturn("o1", lines={1: 1}, reason="wrong_size"))
     check("paid delivered", "Return 1 is waiting for its goods.", "Receive return 1")
@@ -116,23 +136,33 @@ def test_the_main_action_of_a_held_order_is_the_first_step_of_its_advice(staff):
     assert staff.main_actions("o1") == ["Release"]
     assert staff.main_actions("o2") == ["Change address"]
     assert "/release/o2" in ParsedPage(staff.html("o2")).links
-    staff.pipeline.configure_services(hard_decline_share=1)
-    staff.order("o3", CUP)
-    assert staff.main_actions("o3") == []  # only the customer can give another payment method
+    staff.do(c.HoldOrder("o1", reason=HoldReason.SHOP_CHANGE, name="shop-2"))
+    assert "On hold (other, shop change 2)." in text(staff.html("o1"))
+    assert "hold: shop change 2" in staff.rows("/orders")[1]
+
+
+def test_the_main_action_of_an_order_with_a_problem_is_beside_that_problem(staff):
+    staff.order("o1", CUP)
+    staff.do(c.ShipParcel("o1", parcel=1))
+    staff.do(c.RecordDelivery("o1", parcel=1, outcome="lost"))
+    assert "paid not delivered" in text(staff.html())
+    assert staff.main_actions() == ["Reship or refund"]
+    assert {"/refund/o1", "/parcel/1/o1", "/shipped/1/o1"} < set(ParsedPage(staff.html()).links)
 
 
 def test_a_waiting_line_shows_its_date_and_warns_if_the_backorder_expires_first(staff):
     staff.pipeline.receive_stock("POT", 1)
     staff.order("earlier", POT)
     staff.order("o1", CUP, POT)
-    expiry = f"The backorder expires on {day(datetime.now(UTC).date() + timedelta(days=30))}"
-    assert f"1. Cup CUP 2 €20.00 2. Teapot POT 1 waiting for stock No date is known. {expiry}" in text(staff.html())
+    expiry = f"Unless the stock arrives by {day(datetime.now(UTC).date() + timedelta(days=30))}"
+    assert "1. Cup CUP 2 €20.00 2. Teapot POT 1 waiting for stock No date is known." in text(staff.html())
+    assert expiry in text(staff.html())
     assert not WARNING.findall(staff.html())
     late = staff.expect("POT", 40)
-    assert f"Expected on {late}, which is too late. {expiry}" in text(staff.html())
-    assert "A delivery is expected too late for this order. Unless the stock arrives by" in text(staff.html())
+    assert f"Expected on {late}, which is too late." in text(staff.html())
+    assert f"A delivery is expected too late for this order. {expiry}" in text(staff.html())
     soon = staff.expect("POT", 3)
-    assert f"Expected on {soon}. {expiry}" in text(staff.html())
+    assert f"Expected on {soon}." in text(staff.html())
     assert not WARNING.findall(staff.html())
     staff.do(c.EditOrder("o1", swap=[c.Swap(line=2, sku="CUP", quantity=1)]))
     assert "waiting for stock" not in text(staff.html())
@@ -178,3 +208,21 @@ def test_each_tab_lists_its_orders_and_keeps_the_other_filters(staff):
     assert {"/orders?sku=CUP", "/orders?sku=CUP&stuck=1", "/orders.csv?stage=held&sku=CUP"} < set(links)
     for query in ("payment=partially_paid&fulfillment=partial", "stage=planned&id_prefix=s&hold=NO_WAREHOUSE"):
         assert not MACHINERY.findall(staff.browser.page(f"/orders?{query}").text.partition("Filters")[2])
+
+
+def test_each_tab_reads_about_one_page_of_orders(database):
+    with connect(database, application="test") as connection:
+        connection.execute(MANY_ORDERS, {"orders": 20_000})
+        connection.execute("ANALYZE order_summary_v1")
+        for title, own in TABS.items():
+            criteria = OrderFilter(stage=own.get("stage"), backordered="backordered" in own, stuck="stuck" in own)
+            [(query, arguments)] = statements(connection, criteria, limit=50, before=None, stalled=False)
+            explain = SQL("EXPLAIN (ANALYZE, FORMAT JSON) ") + query
+            [([plan],)] = connection.execute(explain, {**arguments, "supplied": []})
+            assert rows_read(plan["Plan"]) <= 200, title
+
+
+def rows_read(plan):
+    """Count the rows of the order list's table that a plan read, including those that it discarded."""
+    own = (plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)) * plan["Actual Loops"]
+    return own * (plan.get("Relation Name") == "order_summary_v1") + sum(map(rows_read, plan.get("Plans", ())))
