@@ -94,8 +94,10 @@ class CustomerOrders:
             return None
         [view] = self.products.named([view])
         person = keys.decrypt_person(placed.person) if keys.is_usable(placed.person.owner) else None
-        order = OpenedOrder(view=view, events=events, person=person, now=self.handler.now()) if person else None
-        return None if order is None or self._has_expired(order) else order
+        now = self.handler.now()
+        if person is None or has_link_expired(view, events, now, self.settings):
+            return None
+        return OpenedOrder(view=view, events=events, person=person, now=now)
 
     def content(self, order: OpenedOrder) -> OrderContent:
         view, refunded = order.view, fold_order(order.events).refunded
@@ -112,7 +114,7 @@ class CustomerOrders:
 
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
         """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""
-        who = f"order:{order.view.order_id}"
+        who = attempts_key(order.view.order_id)
         if (
             not order.postal_code
             or (attempts := self.attempts.record_login_attempt(who, ATTEMPT_WINDOW)) > MAX_ATTEMPTS
@@ -173,14 +175,19 @@ class CustomerOrders:
         if view.handed_over() or (view.has_unshipped_goods() and not view.order.is_ending()):
             raise CommandRefused("the order cannot be cancelled")
 
-    def _has_expired(self, order: OpenedOrder) -> bool:
-        """Count only changes that the customer is told about, so that a staff comment does not renew a link."""
-        if order.view.order.closed is None:
-            return False
-        changes = [row.recorded_at for row in order.events if isinstance(row.event, OrderClosed | ReturnEvent)]
-        changes += [refund.approved_at for refund in order.view.payment.refunds.values() if refund.approved_at]
-        lifetime = max(timedelta(days=self.settings.customer_link_days), self.handler.policy.return_window)
-        return order.now > max(changes) + lifetime
+
+def attempts_key(order_id: str) -> str:
+    """Return the key under which the wrong postal codes for an encoded order ID are counted."""
+    return f"order:{order_id}"
+
+
+def has_link_expired(view: OrderView, events: Sequence[RecordedEvent], now: datetime, settings: Settings) -> bool:
+    """Count only changes that the customer is told about, so that a staff comment does not renew a link."""
+    if view.order.closed is None:
+        return False
+    changes = [row.recorded_at for row in events if isinstance(row.event, OrderClosed | ReturnEvent)]
+    changes += [refund.approved_at for refund in view.payment.refunds.values() if refund.approved_at]
+    return now > max(changes) + timedelta(days=max(settings.customer_link_days, settings.return_window_days))
 
 
 def _is_too_late(view: OrderView) -> bool:

@@ -103,6 +103,14 @@ class WebUsers:
         """Reset the count of login attempts."""
         self._execute("reset_login_attempts", who=who)
 
+    def login_attempts(self, who: str) -> int:
+        """Return the count for the current window."""
+        return int(self._rows("login_attempts", who=who)[0][0])
+
+    def lift_lockout(self, who: str, attempts: int, *, actor: str, entry: str) -> bool:
+        """Reset a count of at least `attempts` and log `entry`, in one transaction. Return False if it is lower."""
+        return self._execute("lift_lockout", who=who, attempts=attempts, actor=actor, entry=entry)
+
     def can_log_data_access(self) -> bool:
         """Return False for a read-only database role."""
         return bool(self._rows("can_log_data_access")[0][0])

@@ -45,6 +45,7 @@ from orderwright.domain.process.payments.refunds import refundable_amount, refun
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
+from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import (
     choice,
@@ -124,6 +125,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "story": tell_story(named, [event.recorded for event in order.events], context.services.runtime.settings.zone),
         "revealed": revealed,
         "customer": order.person if revealed else None,
+        "customer_page": customer_page_state(context, view.order_id),
     }
     return Page("order.html", data)
 

@@ -4,6 +4,7 @@ from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
     custom_steps,
+    customer_link,
     dead_letters,
     incoming_stock,
     needs_attention,
@@ -36,6 +37,7 @@ ROUTES = (
     *search.ROUTES,
     *orders.ROUTES,
     *order_edit.ROUTES,
+    *customer_link.ROUTES,
     *shipping.ROUTES,
     *packing.ROUTES,
     *returns.ROUTES,

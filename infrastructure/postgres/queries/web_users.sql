@@ -61,6 +61,15 @@ UPDATE web_tries SET tries = tries - 1 WHERE who = %(who)s AND tries > 0
 -- name: reset_login_attempts
 DELETE FROM web_tries WHERE who = %(who)s
 
+-- name: login_attempts
+SELECT coalesce(max(tries), 0) FROM web_tries WHERE who = %(who)s AND since > clock_timestamp() - interval '15 min'
+
+-- name: lift_lockout
+WITH lifted AS (
+    DELETE FROM web_tries
+    WHERE who = %(who)s AND since > clock_timestamp() - interval '15 min' AND tries >= %(attempts)s RETURNING who)
+INSERT INTO web_openings (who, what) SELECT %(actor)s, %(entry)s FROM lifted
+
 -- name: can_log_data_access
 SELECT has_table_privilege('web_openings', 'INSERT')
 

@@ -2,10 +2,15 @@
 
 import re
 from contextlib import suppress
+from datetime import timedelta
 
 import pytest
 
 from orderwright import Client, CommandRefused, commands
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.settings.startup_settings import load
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.customer.app import CustomerApplication
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from tests.kit.corpus import document
@@ -15,8 +20,10 @@ from tests.kit.postgres.stores import make_key_store
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
 from tests.kit.web.users import PASSWORD, add_users
+from tests.kit.web.visitor import KEY, URL, Visitor
 
 NAME = '<b>Test</b> "Ölçü" 山田'
+CUSTOMER_PAGE = {"customer_url": URL, "customer_link_keys": KEY}
 PAGES = ("/orders", "/attention", "/returns", "/order/o1", "/order/o2")
 
 
@@ -163,3 +170,44 @@ def test_the_name_of_a_new_address_is_found_unless_the_change_was_refused(shop, 
     names = ("first", "second", "preview", "late", "third")
     assert [name for name in names if found(operator, name)] == ["first", "second", "third"]
     assert re.findall(r"\w+ Name", operator.page("/orders").text) == ["Third Name", "Second Name"]
+
+
+def test_staff_pass_on_the_customers_link_and_lift_a_lockout(shop, database, client, sign_in):
+    client.submit(document(order_id="A/1 ü"))
+    path = "/A/1%20%C3%BC"
+    operator = sign_in("operate", **CUSTOMER_PAGE)
+    viewer = sign_in("warehouse", **CUSTOMER_PAGE)
+    assert "/customer-link" not in sign_in("operate").get(f"/order{path}").text
+    assert f"/customer-link{path}" in operator.page(f"/order{path}").links
+    assert URL not in operator.get(f"/order{path}").text
+    [link] = [link for link in operator.page(f"/customer-link{path}").links if link.startswith(URL)]
+    with Runtime(load({"database_url": database, "broker_url": "memory://", **CUSTOMER_PAGE})[0]) as runtime:
+        customer = Visitor(CustomerApplication(runtime), link)
+        for _ in range(4):
+            customer.unlock("wrong")
+        assert "is locked" not in operator.page(f"/order{path}").text
+        assert "is not locked" in operator.follow(operator.post(f"/lift-lockout{path}"))
+        customer.unlock("wrong")
+        assert "SW1Y 4JH" not in customer.unlock("SW1Y 4JH")
+        assert "is locked" in viewer.page(f"/order{path}").text
+        assert not re.search("/customer-link|/lift-lockout", viewer.get(f"/order{path}").text)
+        assert "postal code again" in operator.follow(operator.submit(f"/order{path}", "/lift-lockout"))
+        assert "SW1Y 4JH" in customer.unlock("SW1Y 4JH")
+    assert accesses(shop) == [
+        ("web:operate", "customer's link of order A/1 ü"),
+        ("web:operate", "customer's page of order A/1 ü: lockout lifted"),
+    ]
+
+
+def test_a_link_that_no_longer_works_is_not_offered(shop, client, sign_in, monkeypatch):
+    shop.place("expired")
+    client.execute(commands.CancelOrder("expired"))
+    drive(shop, lambda: shop.closed("expired"), shop.worker(), wake_ready_jobs=True)
+    client.submit(document(order_id="erased"))
+    shop.store.person_keys.destroy([shop.view("erased").placed.customer])
+    operator = sign_in("operate", **CUSTOMER_PAGE)
+    later = shop.store.now() + timedelta(days=91)
+    monkeypatch.setattr(CommandHandler, "now", lambda _: later)
+    assert "has expired" in operator.page("/customer-link/expired", 409).text
+    assert "was erased" in operator.page("/customer-link/erased", 409).text
+    assert accesses(shop) == []
