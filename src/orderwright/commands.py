@@ -1,124 +1,74 @@
 """Public exports of the commands that change orders and stock, with the types of their arguments and results."""
 
-from orderwright.application.attention.commands import DismissItem, SettleMoneyOwed
-from orderwright.application.commands.command import Command
-from orderwright.application.commands.result import (
-    AddedLine,
-    CommandResult,
-    Effect,
-    IncomingChange,
-    KeyConflict,
-    OrderChanged,
-    Status,
-    StockChange,
-)
-from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
-from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
-from orderwright.application.orders.edit_order import EditOrder
-from orderwright.application.orders.flag_shop_change import FlagShopChange
-from orderwright.application.payments.commands import (
-    ChangePaymentToken,
-    Collection,
-    CollectPayment,
-    RecordRefundBounced,
-    RefundOrder,
-    WithdrawRefund,
-)
-from orderwright.application.returns.commands import (
-    ApproveReturn,
-    CancelReturn,
-    CreateReturn,
-    ReceiveReturn,
-    RejectReturn,
-    RequestReturnLabel,
-    SettleReturn,
-)
-from orderwright.application.returns.lost_and_damaged_parcels import ResolveCancelledReplacement, ResolveParcel
-from orderwright.application.shipping.commands import (
-    DeliveryOutcome,
-    MarkCollected,
-    MarkReadyForPickup,
-    RecordDelivery,
-    ReportShortPick,
-    SetParcelDetails,
-    ShipParcel,
-)
-from orderwright.application.shipping.packing import PackParcel, UnpackParcel
-from orderwright.application.stock.commands import AdjustStock, ReceiveDelivery, ReceiveStock
-from orderwright.application.stock.count_stock import CountStock
-from orderwright.application.stock.incoming_stock import CancelIncomingStock, ExpectStock, TransferStock
-from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.order.editing import NewLine, Swap
-from orderwright.domain.payment import RefundReason
-from orderwright.domain.process import ShopChange
-from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason
-from orderwright.domain.shipping import CustomsEntry
-from orderwright.domain.values import Address, Money, Units
+import typing as _typing
 
-__all__ = [
-    "AddedLine",
-    "Address",
-    "AdjustStock",
-    "ApproveReturn",
-    "CancelIncomingStock",
-    "CancelOrder",
-    "CancelReason",
-    "CancelReturn",
-    "ChangeAddress",
-    "ChangePaymentToken",
-    "CollectPayment",
-    "Collection",
-    "Command",
-    "CommandResult",
-    "CompleteStep",
-    "CountStock",
-    "CreateReturn",
-    "CustomsEntry",
-    "DeliveryOutcome",
-    "DismissItem",
-    "EarlierRefunds",
-    "EditOrder",
-    "Effect",
-    "ExpectStock",
-    "FlagShopChange",
-    "HoldOrder",
-    "HoldReason",
-    "IncomingChange",
-    "KeyConflict",
-    "MarkCollected",
-    "MarkReadyForPickup",
-    "Money",
-    "NewLine",
-    "OrderChanged",
-    "PackParcel",
-    "ParcelProblem",
-    "ReceiveDelivery",
-    "ReceiveReturn",
-    "ReceiveStock",
-    "RecordDelivery",
-    "RecordRefundBounced",
-    "RefundOrder",
-    "RefundReason",
-    "RejectReturn",
-    "ReleaseOrder",
-    "ReportShortPick",
-    "RequestReturnLabel",
-    "Resolution",
-    "ResolveCancelledReplacement",
-    "ResolveParcel",
-    "RetryStep",
-    "ReturnReason",
-    "SetParcelDetails",
-    "SettleMoneyOwed",
-    "SettleReturn",
-    "ShipParcel",
-    "ShopChange",
-    "SkipStep",
-    "Status",
-    "StockChange",
-    "Swap",
-    "TransferStock",
-    "Units",
-    "UnpackParcel",
-    "WithdrawRefund",
-]
+from orderwright.application.attention.commands import DismissItem as DismissItem
+from orderwright.application.attention.commands import SettleMoneyOwed as SettleMoneyOwed
+from orderwright.application.commands.command import Command as Command
+from orderwright.application.commands.result import AddedLine as AddedLine
+from orderwright.application.commands.result import CommandResult as CommandResult
+from orderwright.application.commands.result import Effect as Effect
+from orderwright.application.commands.result import IncomingChange as IncomingChange
+from orderwright.application.commands.result import KeyConflict as KeyConflict
+from orderwright.application.commands.result import OrderChanged as OrderChanged
+from orderwright.application.commands.result import Status as Status
+from orderwright.application.commands.result import StockChange as StockChange
+from orderwright.application.custom_steps.commands import CompleteStep as CompleteStep
+from orderwright.application.custom_steps.commands import RetryStep as RetryStep
+from orderwright.application.custom_steps.commands import SkipStep as SkipStep
+from orderwright.application.orders.commands import CancelOrder as CancelOrder
+from orderwright.application.orders.commands import ChangeAddress as ChangeAddress
+from orderwright.application.orders.commands import HoldOrder as HoldOrder
+from orderwright.application.orders.commands import ReleaseOrder as ReleaseOrder
+from orderwright.application.orders.edit_order import EditOrder as EditOrder
+from orderwright.application.orders.flag_shop_change import FlagShopChange as FlagShopChange
+from orderwright.application.payments.commands import ChangePaymentToken as ChangePaymentToken
+from orderwright.application.payments.commands import Collection as Collection
+from orderwright.application.payments.commands import CollectPayment as CollectPayment
+from orderwright.application.payments.commands import RecordRefundBounced as RecordRefundBounced
+from orderwright.application.payments.commands import RefundOrder as RefundOrder
+from orderwright.application.payments.commands import WithdrawRefund as WithdrawRefund
+from orderwright.application.returns.commands import ApproveReturn as ApproveReturn
+from orderwright.application.returns.commands import CancelReturn as CancelReturn
+from orderwright.application.returns.commands import CreateReturn as CreateReturn
+from orderwright.application.returns.commands import ReceiveReturn as ReceiveReturn
+from orderwright.application.returns.commands import RejectReturn as RejectReturn
+from orderwright.application.returns.commands import RequestReturnLabel as RequestReturnLabel
+from orderwright.application.returns.commands import SettleReturn as SettleReturn
+from orderwright.application.returns.lost_and_damaged_parcels import (
+    ResolveCancelledReplacement as ResolveCancelledReplacement,
+)
+from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel as ResolveParcel
+from orderwright.application.shipping.commands import DeliveryOutcome as DeliveryOutcome
+from orderwright.application.shipping.commands import MarkCollected as MarkCollected
+from orderwright.application.shipping.commands import MarkReadyForPickup as MarkReadyForPickup
+from orderwright.application.shipping.commands import RecordDelivery as RecordDelivery
+from orderwright.application.shipping.commands import ReportShortPick as ReportShortPick
+from orderwright.application.shipping.commands import SetParcelDetails as SetParcelDetails
+from orderwright.application.shipping.commands import ShipParcel as ShipParcel
+from orderwright.application.shipping.packing import PackParcel as PackParcel
+from orderwright.application.shipping.packing import UnpackParcel as UnpackParcel
+from orderwright.application.stock.commands import AdjustStock as AdjustStock
+from orderwright.application.stock.commands import ReceiveDelivery as ReceiveDelivery
+from orderwright.application.stock.commands import ReceiveStock as ReceiveStock
+from orderwright.application.stock.count_stock import CountStock as CountStock
+from orderwright.application.stock.incoming_stock import CancelIncomingStock as CancelIncomingStock
+from orderwright.application.stock.incoming_stock import ExpectStock as ExpectStock
+from orderwright.application.stock.incoming_stock import TransferStock as TransferStock
+from orderwright.domain.order import CancelReason as CancelReason
+from orderwright.domain.order import HoldReason as HoldReason
+from orderwright.domain.order.editing import NewLine as NewLine
+from orderwright.domain.order.editing import Swap as Swap
+from orderwright.domain.payment import RefundReason as RefundReason
+from orderwright.domain.process import ShopChange as ShopChange
+from orderwright.domain.returns import EarlierRefunds as EarlierRefunds
+from orderwright.domain.returns import ParcelProblem as ParcelProblem
+from orderwright.domain.returns import Resolution as Resolution
+from orderwright.domain.returns import ReturnReason as ReturnReason
+from orderwright.domain.shipping import CustomsEntry as CustomsEntry
+from orderwright.domain.values import Address as Address
+from orderwright.domain.values import Money as Money
+from orderwright.domain.values import Units as Units
+
+if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
+    __all__ = [name for name in dir() if not name.startswith("_")]

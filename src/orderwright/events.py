@@ -1,356 +1,178 @@
 """Public exports of all event classes and related types, for use in your own event handlers."""
 
-from orderwright.application.feed.envelope import Envelope
-from orderwright.domain.bundles import BundleLine, Component
-from orderwright.domain.custom_steps.events import (
-    CustomStepReturned,
-    CustomStepSignaled,
-    CustomStepsPlanned,
-    CustomStepStarted,
-    CustomStepTimedOut,
-    CustomStepUndone,
-    CustomStepWithdrawn,
-)
-from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
-from orderwright.domain.event import Event
-from orderwright.domain.fulfillment.events import (
-    CallNotDone,
-    CheckRequested,
-    ContentsConfirmed,
-    Delivered,
-    DeliveryWithdrawn,
-    FulfillmentCreated,
-    HandedOver,
-    HandOverRefused,
-    HandOverStarted,
-    LabelFailed,
-    LabelOutdated,
-    LabelPurchased,
-    LabelRefunded,
-    LabelRefundFailed,
-    LabelRefundStarted,
-    LabelStarted,
-    LabelVoided,
-    ParcelDetailsSet,
-    ParcelPacked,
-    ParcelUnpacked,
-    PickAccepted,
-    PickRefused,
-    PickStarted,
-    PickWithdrawn,
-    ReadyForPickup,
-    SentAnyway,
-    ShipmentAccepted,
-    ShortPicked,
-    StandDownRefused,
-    StandDownStarted,
-    StoodDown,
-    TrackingCorrected,
-    TrackingNamed,
-    Undelivered,
-    UnitsAdded,
-    UnitsRenumbered,
-    UnitsRestored,
-    UnitsSplitOff,
-    UnitsTakenOut,
-)
-from orderwright.domain.order.events import (
-    Assignment,
-    AssignmentExtended,
-    AssignmentReduced,
-    Backorder,
-    CancellationRefused,
-    CancellationRequested,
-    CancelReason,
-    EditRefused,
-    EditRequested,
-    Fee,
-    FulfillmentPlanned,
-    HoldPlaced,
-    HoldReason,
-    HoldReleased,
-    LinesCancelled,
-    OrderClosed,
-    OrderEdited,
-    OrderPlaced,
-    OutcomeCorrected,
-    PaymentTokenChanged,
-    RiskAssessed,
-    Service,
-    SettledElsewhere,
-    ShippingAddressChanged,
-    ShippingPolicy,
-)
-from orderwright.domain.payment.events import (
-    AuthorizationDeclined,
-    AuthorizationExpiring,
-    AuthorizationStarted,
-    Authorized,
-    Captured,
-    CapturedExternally,
-    CaptureFailed,
-    CaptureStarted,
-    Disputed,
-    DisputeDecided,
-    ExternalRefundFailed,
-    FraudAlertClosed,
-    FraudAlertOpened,
-    OperationNotDone,
-    OutcomeUnknown,
-    ParcelSettled,
-    ParcelShare,
-    PaymentKeysReserved,
-    PaymentSynced,
-    PaymentSyncRequested,
-    RefundBounced,
-    Refunded,
-    RefundedExternally,
-    RefundPending,
-    RefundPromised,
-    RefundReason,
-    RefundRefused,
-    RefundSettled,
-    RefundStarted,
-    UnusedPayment,
-    Voided,
-    VoidedExternally,
-    VoidFailed,
-    VoidStarted,
-)
-from orderwright.domain.personal import Sealed
-from orderwright.domain.process.core.events import (
-    AttentionDismissed,
-    CommentAdded,
-    DelayEmailPrepared,
-    MoneyOwedSettled,
-    OutsideRefundApproved,
-    RecoveryChecked,
-    RecoveryRequested,
-    ServiceMessageReceived,
-    ShopChange,
-    ShopChangeDetected,
-    StepDiscarded,
-    StepFailed,
-    StepRestored,
-    StepRetried,
-    StepSucceeded,
-)
-from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.core.shop_connection import (
-    ParcelReported,
-    ShopConflictDetected,
-    ShopLine,
-    ShopOrderRead,
-    ShopRefundRecorded,
-)
-from orderwright.domain.returns import (
-    ClaimOpened,
-    ParcelProblem,
-    ReplacementLinked,
-    Resolution,
-    ReturnApproved,
-    ReturnCancelled,
-    ReturnCredited,
-    ReturnLabelCallNotDone,
-    ReturnLabelCallStarted,
-    ReturnLabelFailed,
-    ReturnLabelPurchased,
-    ReturnLabelRefunded,
-    ReturnLabelRequested,
-    ReturnReason,
-    ReturnReceived,
-    ReturnRejected,
-    ReturnRequested,
-    ReturnSettled,
-)
-from orderwright.domain.shipping import CustomsEntry, ParcelDetails
-from orderwright.domain.stock import (
-    AllocationReleased,
-    BackorderWithdrawn,
-    IncomingStockCancelled,
-    StockAdjusted,
-    StockAllocated,
-    StockBackordered,
-    StockCounted,
-    StockCountRequested,
-    StockExpected,
-    StockReceived,
-    StockShipped,
-    StockTransferred,
-)
-from orderwright.domain.values import Money, OrderLine, Units
+import typing as _typing
 
-__all__ = [
-    "AllocationReleased",
-    "Assignment",
-    "AssignmentExtended",
-    "AssignmentReduced",
-    "AttentionDismissed",
-    "AuthorizationDeclined",
-    "AuthorizationExpiring",
-    "AuthorizationStarted",
-    "Authorized",
-    "Backorder",
-    "BackorderWithdrawn",
-    "BundleLine",
-    "CallNotDone",
-    "CancelReason",
-    "CancellationRefused",
-    "CancellationRequested",
-    "CaptureFailed",
-    "CaptureStarted",
-    "Captured",
-    "CapturedExternally",
-    "CheckRequested",
-    "ClaimOpened",
-    "CommentAdded",
-    "Component",
-    "ContentsConfirmed",
-    "CustomStepReturned",
-    "CustomStepSignaled",
-    "CustomStepStarted",
-    "CustomStepTimedOut",
-    "CustomStepUndone",
-    "CustomStepWithdrawn",
-    "CustomStepsPlanned",
-    "CustomsEntry",
-    "DelayEmailPrepared",
-    "Delivered",
-    "DeliveryWithdrawn",
-    "DisputeDecided",
-    "Disputed",
-    "EditRefused",
-    "EditRequested",
-    "Envelope",
-    "Event",
-    "ExternalRefundFailed",
-    "Fee",
-    "FraudAlertClosed",
-    "FraudAlertOpened",
-    "FulfillmentCreated",
-    "FulfillmentPlanned",
-    "HandOverRefused",
-    "HandOverStarted",
-    "HandedOver",
-    "HoldPlaced",
-    "HoldReason",
-    "HoldReleased",
-    "IncomingStockCancelled",
-    "LabelFailed",
-    "LabelOutdated",
-    "LabelPurchased",
-    "LabelRefundFailed",
-    "LabelRefundStarted",
-    "LabelRefunded",
-    "LabelStarted",
-    "LabelVoided",
-    "LinesCancelled",
-    "MessageDiscarded",
-    "MessageEdited",
-    "MessageRestored",
-    "MessageRetried",
-    "Money",
-    "MoneyOwedSettled",
-    "OperationNotDone",
-    "OrderClosed",
-    "OrderEdited",
-    "OrderLine",
-    "OrderPlaced",
-    "OutcomeCorrected",
-    "OutcomeUnknown",
-    "OutsideRefundApproved",
-    "ParcelDetails",
-    "ParcelDetailsSet",
-    "ParcelPacked",
-    "ParcelProblem",
-    "ParcelReported",
-    "ParcelSettled",
-    "ParcelShare",
-    "ParcelUnpacked",
-    "PaymentKeysReserved",
-    "PaymentSyncRequested",
-    "PaymentSynced",
-    "PaymentTokenChanged",
-    "PickAccepted",
-    "PickRefused",
-    "PickStarted",
-    "PickWithdrawn",
-    "PlannedStep",
-    "ReadyForPickup",
-    "RecoveryChecked",
-    "RecoveryRequested",
-    "RefundBounced",
-    "RefundPending",
-    "RefundPromised",
-    "RefundReason",
-    "RefundRefused",
-    "RefundSettled",
-    "RefundStarted",
-    "Refunded",
-    "RefundedExternally",
-    "ReplacementLinked",
-    "Resolution",
-    "ReturnApproved",
-    "ReturnCancelled",
-    "ReturnCredited",
-    "ReturnLabelCallNotDone",
-    "ReturnLabelCallStarted",
-    "ReturnLabelFailed",
-    "ReturnLabelPurchased",
-    "ReturnLabelRefunded",
-    "ReturnLabelRequested",
-    "ReturnReason",
-    "ReturnReceived",
-    "ReturnRejected",
-    "ReturnRequested",
-    "ReturnSettled",
-    "RiskAssessed",
-    "Sealed",
-    "SentAnyway",
-    "Service",
-    "ServiceMessageReceived",
-    "SettledElsewhere",
-    "ShipmentAccepted",
-    "ShippingAddressChanged",
-    "ShippingPolicy",
-    "ShopChange",
-    "ShopChangeDetected",
-    "ShopConflictDetected",
-    "ShopLine",
-    "ShopOrderRead",
-    "ShopRefundRecorded",
-    "ShortPicked",
-    "StandDownRefused",
-    "StandDownStarted",
-    "Step",
-    "StepDiscarded",
-    "StepFailed",
-    "StepRestored",
-    "StepRetried",
-    "StepSucceeded",
-    "StockAdjusted",
-    "StockAllocated",
-    "StockBackordered",
-    "StockCountRequested",
-    "StockCounted",
-    "StockExpected",
-    "StockReceived",
-    "StockShipped",
-    "StockTransferred",
-    "StoodDown",
-    "TrackingCorrected",
-    "TrackingNamed",
-    "Undelivered",
-    "Units",
-    "UnitsAdded",
-    "UnitsRenumbered",
-    "UnitsRestored",
-    "UnitsSplitOff",
-    "UnitsTakenOut",
-    "UnusedPayment",
-    "VoidFailed",
-    "VoidStarted",
-    "Voided",
-    "VoidedExternally",
-]
+from orderwright.application.feed.envelope import Envelope as Envelope
+from orderwright.domain.bundles import BundleLine as BundleLine
+from orderwright.domain.bundles import Component as Component
+from orderwright.domain.custom_steps.events import CustomStepReturned as CustomStepReturned
+from orderwright.domain.custom_steps.events import CustomStepSignaled as CustomStepSignaled
+from orderwright.domain.custom_steps.events import CustomStepsPlanned as CustomStepsPlanned
+from orderwright.domain.custom_steps.events import CustomStepStarted as CustomStepStarted
+from orderwright.domain.custom_steps.events import CustomStepTimedOut as CustomStepTimedOut
+from orderwright.domain.custom_steps.events import CustomStepUndone as CustomStepUndone
+from orderwright.domain.custom_steps.events import CustomStepWithdrawn as CustomStepWithdrawn
+from orderwright.domain.custom_steps.planned_step import PlannedStep as PlannedStep
+from orderwright.domain.dead_letter_events import MessageDiscarded as MessageDiscarded
+from orderwright.domain.dead_letter_events import MessageEdited as MessageEdited
+from orderwright.domain.dead_letter_events import MessageRestored as MessageRestored
+from orderwright.domain.dead_letter_events import MessageRetried as MessageRetried
+from orderwright.domain.event import Event as Event
+from orderwright.domain.fulfillment.events import CallNotDone as CallNotDone
+from orderwright.domain.fulfillment.events import CheckRequested as CheckRequested
+from orderwright.domain.fulfillment.events import ContentsConfirmed as ContentsConfirmed
+from orderwright.domain.fulfillment.events import Delivered as Delivered
+from orderwright.domain.fulfillment.events import DeliveryWithdrawn as DeliveryWithdrawn
+from orderwright.domain.fulfillment.events import FulfillmentCreated as FulfillmentCreated
+from orderwright.domain.fulfillment.events import HandedOver as HandedOver
+from orderwright.domain.fulfillment.events import HandOverRefused as HandOverRefused
+from orderwright.domain.fulfillment.events import HandOverStarted as HandOverStarted
+from orderwright.domain.fulfillment.events import LabelFailed as LabelFailed
+from orderwright.domain.fulfillment.events import LabelOutdated as LabelOutdated
+from orderwright.domain.fulfillment.events import LabelPurchased as LabelPurchased
+from orderwright.domain.fulfillment.events import LabelRefunded as LabelRefunded
+from orderwright.domain.fulfillment.events import LabelRefundFailed as LabelRefundFailed
+from orderwright.domain.fulfillment.events import LabelRefundStarted as LabelRefundStarted
+from orderwright.domain.fulfillment.events import LabelStarted as LabelStarted
+from orderwright.domain.fulfillment.events import LabelVoided as LabelVoided
+from orderwright.domain.fulfillment.events import ParcelDetailsSet as ParcelDetailsSet
+from orderwright.domain.fulfillment.events import ParcelPacked as ParcelPacked
+from orderwright.domain.fulfillment.events import ParcelUnpacked as ParcelUnpacked
+from orderwright.domain.fulfillment.events import PickAccepted as PickAccepted
+from orderwright.domain.fulfillment.events import PickRefused as PickRefused
+from orderwright.domain.fulfillment.events import PickStarted as PickStarted
+from orderwright.domain.fulfillment.events import PickWithdrawn as PickWithdrawn
+from orderwright.domain.fulfillment.events import ReadyForPickup as ReadyForPickup
+from orderwright.domain.fulfillment.events import SentAnyway as SentAnyway
+from orderwright.domain.fulfillment.events import ShipmentAccepted as ShipmentAccepted
+from orderwright.domain.fulfillment.events import ShortPicked as ShortPicked
+from orderwright.domain.fulfillment.events import StandDownRefused as StandDownRefused
+from orderwright.domain.fulfillment.events import StandDownStarted as StandDownStarted
+from orderwright.domain.fulfillment.events import StoodDown as StoodDown
+from orderwright.domain.fulfillment.events import TrackingCorrected as TrackingCorrected
+from orderwright.domain.fulfillment.events import TrackingNamed as TrackingNamed
+from orderwright.domain.fulfillment.events import Undelivered as Undelivered
+from orderwright.domain.fulfillment.events import UnitsAdded as UnitsAdded
+from orderwright.domain.fulfillment.events import UnitsRenumbered as UnitsRenumbered
+from orderwright.domain.fulfillment.events import UnitsRestored as UnitsRestored
+from orderwright.domain.fulfillment.events import UnitsSplitOff as UnitsSplitOff
+from orderwright.domain.fulfillment.events import UnitsTakenOut as UnitsTakenOut
+from orderwright.domain.order.events import Assignment as Assignment
+from orderwright.domain.order.events import AssignmentExtended as AssignmentExtended
+from orderwright.domain.order.events import AssignmentReduced as AssignmentReduced
+from orderwright.domain.order.events import Backorder as Backorder
+from orderwright.domain.order.events import CancellationRefused as CancellationRefused
+from orderwright.domain.order.events import CancellationRequested as CancellationRequested
+from orderwright.domain.order.events import CancelReason as CancelReason
+from orderwright.domain.order.events import EditRefused as EditRefused
+from orderwright.domain.order.events import EditRequested as EditRequested
+from orderwright.domain.order.events import Fee as Fee
+from orderwright.domain.order.events import FulfillmentPlanned as FulfillmentPlanned
+from orderwright.domain.order.events import HoldPlaced as HoldPlaced
+from orderwright.domain.order.events import HoldReason as HoldReason
+from orderwright.domain.order.events import HoldReleased as HoldReleased
+from orderwright.domain.order.events import LinesCancelled as LinesCancelled
+from orderwright.domain.order.events import OrderClosed as OrderClosed
+from orderwright.domain.order.events import OrderEdited as OrderEdited
+from orderwright.domain.order.events import OrderPlaced as OrderPlaced
+from orderwright.domain.order.events import OutcomeCorrected as OutcomeCorrected
+from orderwright.domain.order.events import PaymentTokenChanged as PaymentTokenChanged
+from orderwright.domain.order.events import RiskAssessed as RiskAssessed
+from orderwright.domain.order.events import Service as Service
+from orderwright.domain.order.events import SettledElsewhere as SettledElsewhere
+from orderwright.domain.order.events import ShippingAddressChanged as ShippingAddressChanged
+from orderwright.domain.order.events import ShippingPolicy as ShippingPolicy
+from orderwright.domain.payment.events import AuthorizationDeclined as AuthorizationDeclined
+from orderwright.domain.payment.events import AuthorizationExpiring as AuthorizationExpiring
+from orderwright.domain.payment.events import AuthorizationStarted as AuthorizationStarted
+from orderwright.domain.payment.events import Authorized as Authorized
+from orderwright.domain.payment.events import Captured as Captured
+from orderwright.domain.payment.events import CapturedExternally as CapturedExternally
+from orderwright.domain.payment.events import CaptureFailed as CaptureFailed
+from orderwright.domain.payment.events import CaptureStarted as CaptureStarted
+from orderwright.domain.payment.events import Disputed as Disputed
+from orderwright.domain.payment.events import DisputeDecided as DisputeDecided
+from orderwright.domain.payment.events import ExternalRefundFailed as ExternalRefundFailed
+from orderwright.domain.payment.events import FraudAlertClosed as FraudAlertClosed
+from orderwright.domain.payment.events import FraudAlertOpened as FraudAlertOpened
+from orderwright.domain.payment.events import OperationNotDone as OperationNotDone
+from orderwright.domain.payment.events import OutcomeUnknown as OutcomeUnknown
+from orderwright.domain.payment.events import ParcelSettled as ParcelSettled
+from orderwright.domain.payment.events import ParcelShare as ParcelShare
+from orderwright.domain.payment.events import PaymentKeysReserved as PaymentKeysReserved
+from orderwright.domain.payment.events import PaymentSynced as PaymentSynced
+from orderwright.domain.payment.events import PaymentSyncRequested as PaymentSyncRequested
+from orderwright.domain.payment.events import RefundBounced as RefundBounced
+from orderwright.domain.payment.events import Refunded as Refunded
+from orderwright.domain.payment.events import RefundedExternally as RefundedExternally
+from orderwright.domain.payment.events import RefundPending as RefundPending
+from orderwright.domain.payment.events import RefundPromised as RefundPromised
+from orderwright.domain.payment.events import RefundReason as RefundReason
+from orderwright.domain.payment.events import RefundRefused as RefundRefused
+from orderwright.domain.payment.events import RefundSettled as RefundSettled
+from orderwright.domain.payment.events import RefundStarted as RefundStarted
+from orderwright.domain.payment.events import UnusedPayment as UnusedPayment
+from orderwright.domain.payment.events import Voided as Voided
+from orderwright.domain.payment.events import VoidedExternally as VoidedExternally
+from orderwright.domain.payment.events import VoidFailed as VoidFailed
+from orderwright.domain.payment.events import VoidStarted as VoidStarted
+from orderwright.domain.personal import Sealed as Sealed
+from orderwright.domain.process.core.events import AttentionDismissed as AttentionDismissed
+from orderwright.domain.process.core.events import CommentAdded as CommentAdded
+from orderwright.domain.process.core.events import DelayEmailPrepared as DelayEmailPrepared
+from orderwright.domain.process.core.events import MoneyOwedSettled as MoneyOwedSettled
+from orderwright.domain.process.core.events import OutsideRefundApproved as OutsideRefundApproved
+from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
+from orderwright.domain.process.core.events import RecoveryRequested as RecoveryRequested
+from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived
+from orderwright.domain.process.core.events import ShopChange as ShopChange
+from orderwright.domain.process.core.events import ShopChangeDetected as ShopChangeDetected
+from orderwright.domain.process.core.events import StepDiscarded as StepDiscarded
+from orderwright.domain.process.core.events import StepFailed as StepFailed
+from orderwright.domain.process.core.events import StepRestored as StepRestored
+from orderwright.domain.process.core.events import StepRetried as StepRetried
+from orderwright.domain.process.core.events import StepSucceeded as StepSucceeded
+from orderwright.domain.process.core.jobs import Step as Step
+from orderwright.domain.process.core.shop_connection import ParcelReported as ParcelReported
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected as ShopConflictDetected
+from orderwright.domain.process.core.shop_connection import ShopLine as ShopLine
+from orderwright.domain.process.core.shop_connection import ShopOrderRead as ShopOrderRead
+from orderwright.domain.process.core.shop_connection import ShopRefundRecorded as ShopRefundRecorded
+from orderwright.domain.returns import ClaimOpened as ClaimOpened
+from orderwright.domain.returns import ParcelProblem as ParcelProblem
+from orderwright.domain.returns import ReplacementLinked as ReplacementLinked
+from orderwright.domain.returns import Resolution as Resolution
+from orderwright.domain.returns import ReturnApproved as ReturnApproved
+from orderwright.domain.returns import ReturnCancelled as ReturnCancelled
+from orderwright.domain.returns import ReturnCredited as ReturnCredited
+from orderwright.domain.returns import ReturnLabelCallNotDone as ReturnLabelCallNotDone
+from orderwright.domain.returns import ReturnLabelCallStarted as ReturnLabelCallStarted
+from orderwright.domain.returns import ReturnLabelFailed as ReturnLabelFailed
+from orderwright.domain.returns import ReturnLabelPurchased as ReturnLabelPurchased
+from orderwright.domain.returns import ReturnLabelRefunded as ReturnLabelRefunded
+from orderwright.domain.returns import ReturnLabelRequested as ReturnLabelRequested
+from orderwright.domain.returns import ReturnReason as ReturnReason
+from orderwright.domain.returns import ReturnReceived as ReturnReceived
+from orderwright.domain.returns import ReturnRejected as ReturnRejected
+from orderwright.domain.returns import ReturnRequested as ReturnRequested
+from orderwright.domain.returns import ReturnSettled as ReturnSettled
+from orderwright.domain.shipping import CustomsEntry as CustomsEntry
+from orderwright.domain.shipping import ParcelDetails as ParcelDetails
+from orderwright.domain.stock import AllocationReleased as AllocationReleased
+from orderwright.domain.stock import BackorderWithdrawn as BackorderWithdrawn
+from orderwright.domain.stock import IncomingStockCancelled as IncomingStockCancelled
+from orderwright.domain.stock import StockAdjusted as StockAdjusted
+from orderwright.domain.stock import StockAllocated as StockAllocated
+from orderwright.domain.stock import StockBackordered as StockBackordered
+from orderwright.domain.stock import StockCounted as StockCounted
+from orderwright.domain.stock import StockCountRequested as StockCountRequested
+from orderwright.domain.stock import StockExpected as StockExpected
+from orderwright.domain.stock import StockReceived as StockReceived
+from orderwright.domain.stock import StockShipped as StockShipped
+from orderwright.domain.stock import StockTransferred as StockTransferred
+from orderwright.domain.values import Money as Money
+from orderwright.domain.values import OrderLine as OrderLine
+from orderwright.domain.values import Units as Units
+
+if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
+    __all__ = [name for name in dir() if not name.startswith("_")]

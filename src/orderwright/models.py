@@ -1,49 +1,31 @@
 """The results that `Client` returns."""
 
-from orderwright.application.api.models import (
-    ComponentLine,
-    DeadLetter,
-    Document,
-    Hold,
-    IncomingStock,
-    Order,
-    OrderEdit,
-    OrderLine,
-    Page,
-    Parcel,
-    Stock,
-    StockLevel,
-)
-from orderwright.application.bundles.models import Bundle, BundleChange, BundleComponent
-from orderwright.application.custom_steps.queries import OrderStep
-from orderwright.application.customer import Customer
-from orderwright.application.projections.order_stages import FulfillmentStatus, OrderStatus, PaymentStatus
-from orderwright.application.returns.queries import ReturnEntry, ReturnLine
-from orderwright.application.shipping.batch_types import PrintBatch, SkippedParcel
+import typing as _typing
 
-__all__ = [
-    "Bundle",
-    "BundleChange",
-    "BundleComponent",
-    "ComponentLine",
-    "Customer",
-    "DeadLetter",
-    "Document",
-    "FulfillmentStatus",
-    "Hold",
-    "IncomingStock",
-    "Order",
-    "OrderEdit",
-    "OrderLine",
-    "OrderStatus",
-    "OrderStep",
-    "Page",
-    "Parcel",
-    "PaymentStatus",
-    "PrintBatch",
-    "ReturnEntry",
-    "ReturnLine",
-    "SkippedParcel",
-    "Stock",
-    "StockLevel",
-]
+from orderwright.application.api.models import ComponentLine as ComponentLine
+from orderwright.application.api.models import DeadLetter as DeadLetter
+from orderwright.application.api.models import Document as Document
+from orderwright.application.api.models import Hold as Hold
+from orderwright.application.api.models import IncomingStock as IncomingStock
+from orderwright.application.api.models import Order as Order
+from orderwright.application.api.models import OrderEdit as OrderEdit
+from orderwright.application.api.models import OrderLine as OrderLine
+from orderwright.application.api.models import Page as Page
+from orderwright.application.api.models import Parcel as Parcel
+from orderwright.application.api.models import Stock as Stock
+from orderwright.application.api.models import StockLevel as StockLevel
+from orderwright.application.bundles.models import Bundle as Bundle
+from orderwright.application.bundles.models import BundleChange as BundleChange
+from orderwright.application.bundles.models import BundleComponent as BundleComponent
+from orderwright.application.custom_steps.queries import OrderStep as OrderStep
+from orderwright.application.customer import Customer as Customer
+from orderwright.application.projections.order_stages import FulfillmentStatus as FulfillmentStatus
+from orderwright.application.projections.order_stages import OrderStatus as OrderStatus
+from orderwright.application.projections.order_stages import PaymentStatus as PaymentStatus
+from orderwright.application.returns.queries import ReturnEntry as ReturnEntry
+from orderwright.application.returns.queries import ReturnLine as ReturnLine
+from orderwright.application.shipping.batch_types import PrintBatch as PrintBatch
+from orderwright.application.shipping.batch_types import SkippedParcel as SkippedParcel
+
+if not _typing.TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
+    __all__ = [name for name in dir() if not name.startswith("_")]

@@ -11,18 +11,12 @@ An order with no lost calls is held only if an operator has confirmed the restor
 happened. A failover that lost nothing therefore holds no order.
 """
 
-from orderwright.domain.process.recovery.check import conclude_recover, record_lost_calls, stock_to_record
-from orderwright.domain.process.recovery.guard import look_up_first, recover_first, stock_to_dispatch
-from orderwright.domain.process.recovery.request import begin_recover, lookup_request, unrecorded
-
-__all__ = [
-    "begin_recover",
-    "conclude_recover",
-    "look_up_first",
-    "lookup_request",
-    "record_lost_calls",
-    "recover_first",
-    "stock_to_dispatch",
-    "stock_to_record",
-    "unrecorded",
-]
+from orderwright.domain.process.recovery.check import conclude_recover as conclude_recover
+from orderwright.domain.process.recovery.check import record_lost_calls as record_lost_calls
+from orderwright.domain.process.recovery.check import stock_to_record as stock_to_record
+from orderwright.domain.process.recovery.guard import look_up_first as look_up_first
+from orderwright.domain.process.recovery.guard import recover_first as recover_first
+from orderwright.domain.process.recovery.guard import stock_to_dispatch as stock_to_dispatch
+from orderwright.domain.process.recovery.request import begin_recover as begin_recover
+from orderwright.domain.process.recovery.request import lookup_request as lookup_request
+from orderwright.domain.process.recovery.request import unrecorded as unrecorded
