@@ -20,7 +20,7 @@ def order_people(
     try:
         events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})
         versions = [row for row in events if isinstance(row.event, OrderPlaced | ShippingAddressChanged)]
-        keys.fetch({row.event.person.owner for row in versions})
+        keys.fetch({row.event.person.owner for row in versions})  # one query fills the cache
         people = [keys.decrypt_person(row.event.person) for row in versions]
     except Poison:
         if len(order_ids) > 1:

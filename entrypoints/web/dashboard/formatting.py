@@ -3,6 +3,7 @@
 import re
 from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
+from functools import lru_cache
 
 from babel import Locale
 from babel.dates import format_date
@@ -20,6 +21,7 @@ _MACHINE_FORMATS = re.compile(
 )
 
 
+@lru_cache(maxsize=4_096)  # Babel would take a tenth of a list's time
 def money(minor_units: int, currency: str) -> str:
     """Format an amount, such as `€23,812.50` or `CHF 12.00`."""
     if currency not in EXPONENTS:

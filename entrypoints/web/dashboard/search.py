@@ -7,7 +7,6 @@ matched an ID or a tracking number appears in a URL.
 from contextlib import suppress
 
 from orderwright.application.orders.order_search import MAX_TEXT_LENGTH
-from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -46,9 +45,10 @@ def matching_lists(context: RequestContext, text: str) -> dict[str, Redirect]:
     """Return the lists that match the text as a SKU or an order ID prefix, by title."""
     queries, lists = context.services.runtime.queries, {}
     for spelling, encoded in _spellings(text).items():
-        if has_orders := any(queries.orders.find(OrderFilter(sku=encoded), limit=1)):
+        has_orders, is_prefix = queries.orders.models.on_primary().match_sku_and_prefix(encoded)
+        if has_orders:
             lists[f"Orders with the SKU {spelling}"] = Redirect("", "orders", {"sku": spelling})
-        if any(queries.orders.find(OrderFilter(prefix=encoded), limit=1)):
+        if is_prefix:
             lists[f"Order IDs that start with {spelling}"] = Redirect("", "orders", {"id_prefix": spelling})
         if not has_orders and queries.stock.levels(sku=encoded, limit=1):
             lists[f"Stock of the SKU {spelling}"] = Redirect("", "stock", {"sku": spelling})

@@ -63,6 +63,11 @@ class ReadModelQueries:
             rows = connection.execute(_SEARCH, arguments, prepare=False)
             return [(parse_stream(stream)[1], matched) for stream, matched in rows]
 
+    def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]:
+        """Return whether any order has this SKU, and whether any order ID starts with this text."""
+        [(has_sku, has_prefix)] = self._rows("match_sku_and_prefix", {"text": encoded})
+        return has_sku, has_prefix
+
     def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
         with self._connection() as connection:

@@ -149,3 +149,8 @@ CROSS JOIN LATERAL (
     WHERE r.status = s.status AND r.position < coalesce(%(before)s::bigint, 9223372036854775807)
     ORDER BY r.position DESC LIMIT %(limit)s) AS r
 ORDER BY r.position DESC LIMIT %(limit)s
+
+-- `min` reads one index entry. With EXISTS, the planner could scan a table for an early match.
+-- name: match_sku_and_prefix
+SELECT coalesce((SELECT min(sku) FROM order_articles_v1 WHERE sku >= %(text)s) = %(text)s, false),
+    coalesce(starts_with((SELECT min(order_id) FROM order_summary_v1 WHERE order_id >= %(text)s), %(text)s), false)
