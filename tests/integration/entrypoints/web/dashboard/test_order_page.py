@@ -7,9 +7,13 @@ import pytest
 from psycopg.sql import SQL
 
 from orderwright import commands as c
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.order import HoldReason
+from orderwright.domain.payment import Disputed
+from orderwright.domain.process.core.events import RecoveryChecked
+from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import application
@@ -148,6 +152,26 @@ def test_the_main_action_of_an_order_with_a_problem_is_beside_that_problem(staff
     assert "paid not delivered" in text(staff.html())
     assert staff.main_actions() == ["Reship or refund"]
     assert {"/refund/o1", "/parcel/1/o1", "/shipped/1/o1"} < set(ParsedPage(staff.html()).links)
+
+
+def test_a_dispute_and_a_hold_after_a_restore_are_described_without_codes(shop, admin):
+    shop.place("o1")
+    now = shop.store.now()
+    doubt = "the providers show: EUR 44.99 authorized (auth_7f3a), parcel 1 handed over to the carrier (scan_91)"
+    events = [
+        (
+            "payment-o1",
+            Disputed(reference="dp_1", amount=Money(amount=500, currency="EUR"), reason="not_received", at=now),
+        ),
+        ("process-o1", RecoveryChecked(restored_at=now, at=now, doubts=(doubt,))),
+    ]
+    expected = {stream: 0 for stream, _ in events}
+    shop.store.append([AppendRequest(lock="o1", expected=expected, events=events, meta=Meta(command_id="1"))])
+    shop.handler.execute(c.HoldOrder("o1", reason=HoldReason.RECOVERY), actor="recovery")
+    page = text(admin.get("/order/o1").text.partition("<main")[2])
+    assert "On hold (recovery): the providers show: €44.99 authorized" in page
+    assert "The customer disputes €5.00" in page
+    assert not MACHINERY.findall(page.replace("dp_1", ""))
 
 
 def test_a_waiting_line_shows_its_date_and_warns_if_the_backorder_expires_first(staff):
