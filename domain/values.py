@@ -95,6 +95,25 @@ def by_line(units: Iterable[Units]) -> Counter[int]:
     return total
 
 
+def by_sku(units: Sequence[Units]) -> dict[str, int]:
+    """Return the total quantity per SKU."""
+    total: dict[str, int] = {}
+    for item in units:
+        total[item.sku] = total.get(item.sku, 0) + item.quantity
+    return total
+
+
+def take_sku(units: Sequence[Units], sku: str, quantity: int) -> tuple[Units, ...]:
+    """Select `quantity` units of a SKU, starting with the last line that has it."""
+    taken = []
+    for item in reversed(units):
+        if item.sku == sku and quantity:
+            count = min(item.quantity, quantity)
+            taken.append(Units(line=item.line, sku=sku, quantity=count))
+            quantity -= count
+    return tuple(taken)
+
+
 def add_units(units: Sequence[Units], added: Sequence[Units]) -> tuple[Units, ...]:
     """Return the sum, with one entry for each line."""
     if not added:

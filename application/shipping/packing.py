@@ -19,7 +19,7 @@ from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, open_requests, questioned_units
-from orderwright.domain.process.core.context import Changes, after, on_fulfillment, request_check, warehouse_of
+from orderwright.domain.process.core.context import Changes, after, on_fulfillment, request_check
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed, replaced_parcels
 from orderwright.domain.stock_count import has_doubtful_write_off
@@ -259,5 +259,5 @@ def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]
     removals = []
     for _, request in open_requests(view, number):
         if request.cause == "removal" and not parcel.packed:
-            removals += [(stock_stream(warehouse_of(parcel), units.sku), units, request.at) for units in request.units]
+            removals += [(stock_stream(parcel.warehouse(), units.sku), units, request.at) for units in request.units]
     return removals

@@ -14,10 +14,10 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.process.core.context import by_sku
 from orderwright.domain.stock_count import Comparison, compare
 from orderwright.domain.streams import fulfillment_stream, split_fulfillment_id
 from orderwright.domain.transfers import count_notice
+from orderwright.domain.values import by_sku
 
 MAX_AGE = timedelta(days=31)
 MAX_CLOCK_SKEW = timedelta(minutes=1)

@@ -110,6 +110,10 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         """Return whether the parcel's units come from stock that Orderwright does not count."""
         return self.created is not None and self.created.untracked
 
+    def warehouse(self) -> str:
+        """Return the ID of the parcel's warehouse. It is empty for digital goods."""
+        return self.created.warehouse if self.created else ""
+
     def service_name(self) -> str:
         """Return the ID of the warehouse if it named its own service, or an empty string for the default service."""
         return self.created.warehouse if self.created and self.created.own_service else ""

@@ -20,7 +20,6 @@ from orderwright.domain.process.core.context import (
     on_order,
     release,
     request_check,
-    warehouse_of,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
@@ -187,7 +186,7 @@ def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: 
     order = view.order
     parcel = view.fulfillments[number]
     parcel_id = fulfillment_id(view.order_id, number)
-    warehouse = warehouse_of(parcel)
+    warehouse = parcel.warehouse()
     is_changing = order.cancelling or order.editing or order.awaits_added_units
     is_blocked = order.holds or is_changing or failures(view, context.policy)
 

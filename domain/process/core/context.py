@@ -33,7 +33,7 @@ from orderwright.domain.streams import (
     stock_stream,
     warehouse_and_sku,
 )
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, by_sku
 
 StreamEvent = OrderStreamEvent | stocks.StockEvent
 Changes = tuple[tuple[str, tuple[StreamEvent, ...]], ...]
@@ -282,30 +282,6 @@ def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context
         stream = stock_stream(warehouse, sku)
         changes += on_stock(context, stream, stocks.Release(fulfillment_id=fulfillment_id, quantity=quantity))
     return changes
-
-
-def by_sku(units: Sequence[Units]) -> dict[str, int]:
-    """Return the total quantity per SKU."""
-    total: dict[str, int] = {}
-    for item in units:
-        total[item.sku] = total.get(item.sku, 0) + item.quantity
-    return total
-
-
-def take_sku(units: Sequence[Units], sku: str, quantity: int) -> tuple[Units, ...]:
-    """Select `quantity` units of a SKU, starting with the last line that has it."""
-    taken = []
-    for item in reversed(units):
-        if item.sku == sku and quantity:
-            count = min(item.quantity, quantity)
-            taken.append(Units(line=item.line, sku=sku, quantity=count))
-            quantity -= count
-    return tuple(taken)
-
-
-def warehouse_of(parcel: fulfillments.Fulfillment) -> str:
-    """Return the ID of the parcel's warehouse. It is empty for digital goods."""
-    return parcel.created.warehouse if parcel.created else ""
 
 
 def parcel_stock(view: OrderView, number: int) -> set[str]:

@@ -17,20 +17,12 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.order import editing
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    after,
-    by_sku,
-    on_fulfillment,
-    request_check,
-    take_sku,
-)
+from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment, request_check
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, bundles_in_stock
 from orderwright.domain.process.stock import allocation
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, order_stream, stock_stream
-from orderwright.domain.values import Units, add_units, by_line, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, by_sku, subtract_units, take_sku
 
 Quantities = Counter[tuple[str, str]]
 """Quantities by warehouse and SKU."""

@@ -103,7 +103,7 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
             return _shipped_email(view, key.part)
         case Template.READY_FOR_PICKUP:
             parcel = view.fulfillments[key.part]
-            store = parcel.created.warehouse if parcel.created else ""
+            store = parcel.warehouse()
             return "ready_for_pickup", (_lines_variable(view, parcel.units), ("store", store))
         case Template.PLACED:
             placed = view.order.original or view.placed

@@ -104,7 +104,7 @@ def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
     return (
         on_fulfillment(view, number, StandDown(reason="number used before the restore", at=context.now))
         + on_order(view, ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now))
-        + release(parcel.created.warehouse if parcel.created else "", parcel_id, parcel.units, context)
+        + release(parcel.warehouse(), parcel_id, parcel.units, context)
     )
 
 

@@ -26,20 +26,17 @@ from orderwright.domain.process.core.context import (
     Changes,
     Context,
     after,
-    by_sku,
     on_fulfillment,
     on_order,
     on_stock,
     parcel_stock,
     request_check,
-    take_sku,
-    warehouse_of,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units, common_units, subtract_units
+from orderwright.domain.values import Units, by_sku, common_units, subtract_units, take_sku
 
 UNKNOWN_CONTENTS = HoldReason.INVENTORY_OUT_OF_STOCK
 """The hold that keeps units from shipping again while it is unknown whether they have left."""
@@ -105,7 +102,7 @@ def deduct_allocated(view: OrderView, number: int, context: Context) -> Changes:
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     """Return a parcel of physical goods. Raises `CommandRefused` for any other number."""
     parcel = view.fulfillments.get(number)
-    if parcel is None or not warehouse_of(parcel):
+    if parcel is None or not parcel.warehouse():
         raise CommandRefused(f"there is no parcel {number} in this order; check the parcel number", field="parcel")
     return parcel
 
@@ -198,7 +195,7 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
     changes: Changes = ()
     undeducted: list[Units] = []
     for sku, quantity in sorted(by_sku(units).items()):
-        stream = stock_stream(warehouse_of(parcel), sku)
+        stream = stock_stream(parcel.warehouse(), sku)
         reversal = stocks.Adjust(quantity=by_sku(found).get(sku, 0), reason=reason, by=by, at=context.now)
         changes += on_stock(context, stream, reversal)
         deducted = min(quantity, context.stock[stream].unallocated())
@@ -221,7 +218,7 @@ def _doubtful_deductions(
     written_off_at = min((check.at for check in parcel.checks if check.cause == "shortage"), default=context.now)
     recounted_skus = set()
     for item in unplanned:
-        counted_at = context.stock[stock_stream(warehouse_of(parcel), item.sku)].counted_at
+        counted_at = context.stock[stock_stream(parcel.warehouse(), item.sku)].counted_at
         if counted_at and counted_at > written_off_at:
             recounted_skus.add(item.sku)
 

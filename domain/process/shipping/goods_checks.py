@@ -17,10 +17,9 @@ from orderwright.domain.process.core.check_requests import (
     questioned_units,
     total_units,
 )
-from orderwright.domain.process.core.context import by_sku, warehouse_of
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
-from orderwright.domain.values import Units, add_units, by_line, common_units, subtract_units
+from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units
 
 
 class Check(NamedTuple):
@@ -117,7 +116,7 @@ def awaits_packer(view: OrderView, check: Check) -> bool:
         return False
     if not parcel.stood_down:
         return True
-    has_shipped = any(other.has_left() and warehouse_of(other) for other in view.fulfillments.values())
+    has_shipped = any(other.has_left() and other.warehouse() for other in view.fulfillments.values())
     return view.has_unshipped_goods() and not has_shipped
 
 
@@ -126,10 +125,10 @@ def replaced_parcels(view: OrderView, number: int) -> list[int]:
 
     A parcel that is recorded as packed, or that lost units to a write-off, has an item of its own.
     """
-    warehouse = warehouse_of(view.fulfillments[number])
+    warehouse = view.fulfillments[number].warehouse()
     numbers = []
     for other, parcel in view.fulfillments.items():
-        is_cancelled_here = parcel.stood_down and not parcel.has_left() and warehouse_of(parcel) == warehouse
+        is_cancelled_here = parcel.stood_down and not parcel.has_left() and parcel.warehouse() == warehouse
         has_own_item = parcel.packed or questioned_units(view, other, "shortage")
         if is_cancelled_here and not has_own_item and questioned_units(view, other, "removal"):
             numbers.append(other)
@@ -174,7 +173,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
     """Return the problem, the next step in words, and its actions."""
     number = check.parcel
     parcel = view.fulfillments[number]
-    warehouse = warehouse_of(parcel)
+    warehouse = parcel.warehouse()
     units = format_units(check.request.units)
     dismiss = Action(ActionName.DISMISS, view.order_id, item=check.key)
     report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)

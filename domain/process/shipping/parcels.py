@@ -12,7 +12,6 @@ from orderwright.domain.process.core.context import (
     idempotency_key,
     on_fulfillment,
     unexpected_response,
-    warehouse_of,
     with_hold,
 )
 from orderwright.domain.process.core.jobs import JobKey
@@ -39,7 +38,7 @@ def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
         view,
         key=idempotency_key(changes, parcel.open_key),
         parcel_id=parcel_id,
-        warehouse=warehouse_of(parcel),
+        warehouse=parcel.warehouse(),
         address=address,
         units=parcel.units,
         details=parcel.details,

@@ -24,7 +24,6 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     after,
-    by_sku,
     external_call,
     idempotency_key,
     on_fulfillment,
@@ -33,7 +32,6 @@ from orderwright.domain.process.core.context import (
     on_stock,
     release,
     unexpected_response,
-    warehouse_of,
     with_hold,
 )
 from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
@@ -43,7 +41,7 @@ from orderwright.domain.process.shipping.departures import pickup_reference, rec
 from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.stock.allocation import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units, add_units
+from orderwright.domain.values import Units, add_units, by_sku
 
 WAREHOUSE = "warehouse"
 SHORT_PICK = "short pick"
@@ -76,7 +74,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     request = outside.PickParcel(
         key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
-        warehouse=warehouse_of(parcel),
+        warehouse=parcel.warehouse(),
         person=(*view.order.former_people, placed.person)[address_version],
         units=parcel.units,
         service=placed.service,
@@ -126,7 +124,7 @@ def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
         return False
     setups = context.policy.warehouse_setups.values()
     has_own_services = bool(parcel.service_name()) or any(setup.own_service for setup in setups)
-    has_other_warehouse = any(warehouse.id != warehouse_of(parcel) for warehouse in context.warehouses)
+    has_other_warehouse = any(warehouse.id != parcel.warehouse() for warehouse in context.warehouses)
     return has_own_services and has_other_warehouse
 
 
@@ -134,7 +132,7 @@ def _route_again(view: OrderView, number: int, context: Context) -> Changes:
     """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
     parcel = view.fulfillments[number]
     parcel_id = fulfillment_id(view.order_id, number)
-    warehouse = warehouse_of(parcel)
+    warehouse = parcel.warehouse()
     reduce = orders.ReduceAssignment(
         fulfillment_id=parcel_id,
         units=parcel.units,
@@ -215,7 +213,7 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     """
     parcel = require_parcel(view, number)
     parcel_id = fulfillment_id(view.order_id, number)
-    warehouse = warehouse_of(parcel)
+    warehouse = parcel.warehouse()
     missing = units_in(parcel.units, missing)
     intact = rest_of_bundles(view.placed.bundles, missing)
     removed = add_units(missing, intact)

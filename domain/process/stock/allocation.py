@@ -23,7 +23,6 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     after,
-    by_sku,
     on_fulfillment,
     on_order,
     on_stocks,
@@ -37,7 +36,7 @@ from orderwright.domain.process.custom_steps.progress import blocks, is_stalled
 from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, stock_stream, warehouse_and_sku
-from orderwright.domain.values import NO_ADDRESS, Units, add_units, common_units, subtract_units
+from orderwright.domain.values import NO_ADDRESS, Units, add_units, by_sku, common_units, subtract_units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:

@@ -14,8 +14,8 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.order import Order, OrderPlaced, Service, ShippingPolicy
-from orderwright.domain.process.core.context import by_sku
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.values import by_sku
 
 
 class PromiseRules(Struct, frozen=True, kw_only=True):

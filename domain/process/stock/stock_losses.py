@@ -15,20 +15,11 @@ from orderwright.domain import order as orders
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.check_requests import questioned_units
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    on_fulfillment,
-    on_order,
-    release,
-    request_check,
-    take_sku,
-    warehouse_of,
-)
+from orderwright.domain.process.core.context import Changes, Context, on_fulfillment, on_order, release, request_check
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, add_units
+from orderwright.domain.values import Units, add_units, take_sku
 
 
 class Progress(IntEnum):
@@ -138,5 +129,5 @@ def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adju
         on_fulfillment(view, number, report)
         + request_check(view, number, "shortage" if parcel.may_be_packed() else "delay", units, context)
         + on_order(view, reduced)
-        + release(warehouse_of(parcel), parcel_id, units, context)
+        + release(parcel.warehouse(), parcel_id, units, context)
     )
