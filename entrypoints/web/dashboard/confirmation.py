@@ -8,7 +8,6 @@ The browser submits the form twice, and the server stores nothing in between:
 For backward compatibility, the server applies the action immediately if the form has no `confirmed` field.
 """
 
-from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -131,7 +130,9 @@ def describe(effect: Effect, action: str) -> str:
     units = ", ".join(unit_texts(effect.units))
     if len(effect.units) > 1:
         units = f"{sum(item.quantity for item in effect.units)} units"
-    effect = replace(effect, units=(), other_orders=(), stock=() if effect.units else effect.stock)
+    if effect.units:
+        effect = replace(effect, stock=tuple(change for change in effect.stock if change.quantity < 0))
+    effect = replace(effect, units=(), other_orders=())
     if delivery := _describe_delivery(effect):
         effect = replace(effect, stock=(), incoming=())
     consequences = ", ".join(filter(None, (delivery, format(effect, TIMES))))
@@ -144,11 +145,11 @@ def describe(effect: Effect, action: str) -> str:
 
 def _details(effect: Effect) -> list[str]:
     lines = unit_texts(effect.units) if len(effect.units) > 1 and not effect.total else []  # an edit has sections
-    stock = Counter[tuple[str, str]]()
-    for change in effect.stock:
-        stock["restocks" if change.quantity > 0 else "writes off", change.warehouse] += abs(change.quantity)
-    if effect.units:  # otherwise the summary has the stock changes
-        lines += [f"This {verb} {counted(units, 'unit')} at {place}." for (verb, place), units in stock.items()]
+    restocked = [change for change in effect.stock if change.quantity > 0]
+    if effect.units and restocked:
+        units = counted(sum(change.quantity for change in restocked), "unit")
+        warehouses = ", ".join(sorted({change.warehouse for change in restocked}))
+        lines.append(f"This restocks {units} at {warehouses}.")
     if effect.other_orders:
         lines.append(f"This changes the stock that is reserved for {counted(len(effect.other_orders), 'order')}.")
     return lines

@@ -122,7 +122,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
         raise CommandRefused("the revenue filter must be a currency code, such as EUR")
     if customers and "@" in customers:  # orders in storage format 1 have the shop's customer ID, not a pseudonym
         if not context.has_role(Role.OPERATE):
-            raise CommandRefused("searching by email address requires the `operate` role")
+            raise CommandRefused("searching by email address requires the operate role")
         context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
     return OrderFilter(
         **statuses,
