@@ -156,7 +156,7 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     text = "<b>Asked</b> for a callback"
     form = next(values for form, values in admin.page("/order/o1").forms if form["action"] == "/comment/o1")
     hidden = admin.follow(admin.post("/comment/o1", {**form, "note": text}))
-    assert re.search(r"Comment added · web · \w{3} \d+, \d{4}, \d\d:\d\d", hidden)
+    assert re.search(r"Comment added · A staff member · \w{3} \d+, \d{4}, \d\d:\d\d", hidden)
     assert "callback" not in hidden + repr(shop.store.read_orders(["o1"]))
     assert "already submitted" in admin.follow(admin.post("/comment/o1", {**form, "note": text}))
     assert text in admin.follow(admin.submit("/order/o1?reveal=1", "/comment/", note="second"))
