@@ -3,6 +3,8 @@
 
 SELECT end_older_processes();
 
+LOCK TABLE checkpoints IN EXCLUSIVE MODE; -- waits for a projector's transaction
+
 CREATE TABLE product_names_v1 (
     sku text COLLATE "C" PRIMARY KEY,
     name text COLLATE "C" NOT NULL,
@@ -18,6 +20,7 @@ FROM (
     CROSS JOIN jsonb_to_recordset((e.data -> 'lines') || jsonb_path_query_array(e.data, '$.bundles[*].line'))
         AS l(sku text, name text, digital boolean)
     WHERE e.type IN ('OrderPlaced', 'OrderEdited') AND (l.name <> '' OR l.digital)
+      AND e.position <= (SELECT max(c.position) FROM checkpoints c WHERE c.model = 'overview')
     GROUP BY 1, 2) AS n
 ORDER BY n.sku, n.position DESC, n.name DESC;
 

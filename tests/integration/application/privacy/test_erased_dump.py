@@ -22,10 +22,11 @@ from orderwright.infrastructure.gateways.providers import PROVIDERS
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from tests.kit.custom_steps.erp import fake_erp
 from tests.kit.orders import order_document
+from tests.kit.postgres.projections import catch_up, execute
 
 ORDER = order_document(
     "o1",
-    {"sku": "CUP", "quantity": 1, "amount": 995, "text": "CANARY-engraving " + "x" * 400},
+    {"sku": "CUP", "name": "Engraved cup", "quantity": 1, "amount": 995, "text": "CANARY-engraving " + "x" * 400},
     shipping=0,
     ship_to={"name": "Jürgen Weiß", "street": "Torstraße 1", "city": "Berlin", "country": "DE"},
     token="tok_CANARY-first",
@@ -174,3 +175,11 @@ def test_payment_tokens_and_paid_by_are_used_as_given_and_are_erased(pipeline, t
 def test_every_token_of_a_checkout_payment_stays_readable_for_the_business_rules():
     prefixes = {prefix for provider in PROVIDERS for prefix in provider.payments.prepaid_token_prefixes}
     assert prefixes == set(CHECKOUT_PREFIXES)
+
+
+def test_the_name_of_a_product_has_no_personalization_and_outlives_an_erasure(pipeline):
+    pipeline.client.submit(ORDER)
+    pipeline.run_until_idle()
+    cancel_and_erase(pipeline, ["o1"])
+    catch_up(pipeline.database_url)
+    assert execute(pipeline.database_url, "SELECT sku, name FROM product_names_v1") == [("CUP", "Engraved cup")]

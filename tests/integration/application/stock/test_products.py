@@ -74,6 +74,7 @@ def test_a_partition_that_lags_does_not_bring_an_old_name_back(database):
 def test_the_migration_derives_the_names_from_existing_orders(database):
     store_events(database, history())
     catch_up(database, models=["overview"])
+    store_events(database, [("order-f", an_order(line("cup", "Not projected yet"), order_id="f"))])
     with psycopg.connect(database) as connection:
         connection.execute("DROP TABLE product_names_v1")
         connection.execute(next(ROOT.glob("migrations/*_product_names.sql")).read_bytes())
