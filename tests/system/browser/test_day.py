@@ -1,0 +1,251 @@
+"""A routine day with 300 orders, played in the dashboard by a member of staff with the operate role."""
+
+import re
+from collections import Counter, defaultdict
+
+import pytest
+from axe_core_python.selenium import Axe
+from selenium.webdriver import Keys
+from selenium.webdriver.common.by import By
+
+from orderwright.entrypoints.web.dashboard.roles import Role
+from tests.kit.orders import BERLIN
+from tests.kit.program import order_line
+from tests.kit.servers.smtp import smtp_server
+from tests.kit.waiting import await_that
+from tests.kit.web.dashboard_server import open_shop
+from tests.kit.web.driver import DashboardDriver
+from tests.kit.web.users import PASSWORD, add_users
+
+pytestmark = [pytest.mark.process, pytest.mark.xdist_group("chromium")]
+
+COLORS = ("navy", "red", "green", "black", "white", "gray", "sand", "olive")
+NAMES = {
+    f"TEE-{color.upper()}-{size}": f"T-shirt, {color}, {size}"
+    for color in COLORS
+    for size in ("XS", "S", "M", "L", "XL")
+}
+SKUS = list(NAMES)
+ORDERED = {f"A-{number}": SKUS[number % len(SKUS)] for number in range(300)}
+PRICES = {order_id: 2000 + number for number, order_id in enumerate(ORDERED)}
+OPENING_STOCK = 7  # of each SKU, so that the last 20 orders wait for the delivery
+DELIVERED = 5
+SWAPPED = "A-42"  # a TEE-NAVY-M, which becomes a TEE-NAVY-XL and is then returned
+SCANNED = "A-5"
+SHIPPING_SUBJECT = "Your parcel is on its way"
+CUSTOMER = 'Exämple <i>"Bûyer"</i>'
+
+MACHINERY = {
+    "a command": r"\borderwright [a-z]|(?<!\S)--[a-z]|`|\bCLI\b",
+    "a code": r"\b[a-zA-Z]+_[a-zA-Z_]+\b|\b(?:[A-Z][a-z]+){2,}\b|\bship-(?:partial|complete)\b",
+    "a key": r"\b[a-z]+:[\w-]+|\b(?!\d+\b)[0-9a-f]{16,}\b|\bA-\d+[:+]\S",
+    "an unformatted value": r"\bEUR \d|\d{4}-\d\d-\d\d|\d UTC\b",
+}
+STOP_REFRESHING = "document.querySelectorAll('[data-live]').forEach((part) => { part.replaceChildren = () => {}; })"
+AXE_OPTIONS = {"resultTypes": ["violations"]}
+
+
+class Staff(DashboardDriver):
+    """A driver that collects the faults of the pages that it looks at, so that one run reports them all."""
+
+    def __init__(self, browser, address):
+        super().__init__(browser, address)
+        self.faults = []
+
+    def see(self, *texts: str) -> str:
+        """Wait for a page with these texts, and check its accessibility and its wording."""
+        text = self.wait_for_text(*texts)
+        self.browser.execute_script(STOP_REFRESHING)
+        page = f"{self.browser.title} ({texts[0]})"
+        for kind, pattern in MACHINERY.items():
+            self.faults += [f"{page} shows {kind}: {found}" for found in set(re.findall(pattern, text))]
+        for violation in Axe().run(self.browser, options=AXE_OPTIONS)["violations"]:
+            self.faults.append(f"{page} violates {violation['id']}: {violation['nodes'][0]['html']}")
+        return text
+
+    def paste(self, text: str) -> None:
+        """Insert text into the lines at once. A typed tab would leave the field."""
+        self.browser.find_element(By.NAME, "lines").click()
+        self.browser.execute_cdp_cmd("Input.insertText", {"text": text})
+
+    def scan(self, code: str) -> None:
+        self.keys(code, Keys.ENTER)
+        await_that(lambda: self.browser.find_element(By.ID, "pack").get_attribute("aria-busy") == "false")
+
+
+def test_a_routine_day_ships_every_order_and_leaves_nothing_that_needs_attention(browser, database, tmp_path):
+    with smtp_server() as mail:
+        settings = {
+            "ORDERWRIGHT_SHOW_PERSONAL_DATA": "true",
+            "ORDERWRIGHT_TIME_ZONE": "Europe/Berlin",
+            "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{mail.port}",
+            "ORDERWRIGHT_MAIL_FROM": "Shirts <orders@shop.example>",
+        }
+        with open_shop(tmp_path, database, settings) as shop:
+            shop.receive(*SKUS, units=OPENING_STOCK)
+            shop.submit([order(order_id) for order_id in ORDERED])
+            add_users(database, Role.OPERATE)
+            staff = Staff(browser, shop.address)
+            staff.start()
+            staff.see("Password")
+            staff.sign_in(Role.OPERATE, PASSWORD)
+            staff.see("Nothing needs attention.")
+
+            find_the_customer_and_swap_a_size(staff, shop)
+            receive_the_delivery(staff, shop)
+            count_two_products(staff, shop, tmp_path / "count.csv")
+            pack_one_parcel(staff, shop)
+            ship_the_rest_in_batches(staff, shop)
+            settle_a_return(staff, shop)
+
+            assert shop.ledger_by_order("captures") == PRICES
+            assert shop.ledger_by_order("refunds") == {SWAPPED: PRICES[SWAPPED]}
+            assert shop.ledger_by_order("voids") == {}
+            check_the_stock(shop)
+            check_the_emails(mail)
+            staff.click_link("Home")
+            staff.see("Nothing needs attention.")
+    assert not staff.faults, "\n".join(staff.faults)
+
+
+def order(order_id):
+    sku = ORDERED[order_id]
+    return order_line(
+        0,
+        order_id=order_id,
+        customer_id=f"C-{order_id}",
+        email=f"{order_id}@example.com",
+        ship_to={**BERLIN, "name": CUSTOMER if order_id == SWAPPED else "Test Customer"},
+        lines=[{"sku": sku, "name": NAMES[sku], "quantity": 1, "amount": PRICES[order_id]}],
+        total=PRICES[order_id],
+    )
+
+
+def find_the_customer_and_swap_a_size(staff, shop):
+    staff.keys("/")
+    staff.enter("example buyer")
+    assert "Test Customer" not in staff.see(CUSTOMER, SWAPPED)
+    staff.click_link(SWAPPED)
+    staff.see(f"Order {SWAPPED}", CUSTOMER, BERLIN["street"], "T-shirt, navy, M")
+    staff.choose("Edit items")
+    staff.see("Swap for")
+    staff.fill("TEE-NAVY-XL" + Keys.ENTER, "Swap for SKU")
+    staff.see("Confirm", "T-shirt, navy, XL", "€20.42")
+    staff.click_button("Confirm")
+    staff.see("Effect:", f"Order {SWAPPED}")
+    await_that(shop.is_idle)
+    staff.visit(f"/order/{SWAPPED}")
+    staff.see("Applied", "T-shirt, navy, XL")
+
+
+def receive_the_delivery(staff, shop):
+    staff.click_link("Stock")
+    staff.see("On hand", *NAMES.values())
+    staff.click_link("Receive stock")
+    staff.see("Delivery ID")
+    staff.fill("PO-7", "Delivery ID")
+    staff.paste("\n".join(f"{sku}\t{DELIVERED}" for sku in SKUS))
+    staff.click_button("Review")
+    staff.see("7 → 12", *NAMES.values())
+    staff.confirm("Add 200 units of 40 SKUs at MAIN")
+    await_that(shop.is_idle)
+    assert shop.rows("SELECT sum(allocated), sum(backordered) FROM stock_levels_v1") == [(300, 0)]
+
+
+def count_two_products(staff, shop, file):
+    file.write_text("SKU;Counted\nTEE-RED-S;11\nTEE-RED-M;12\n", encoding="utf-8")
+    staff.click_link("Count stock")
+    staff.see("Units counted")
+    staff.browser.find_element(By.NAME, "file").send_keys(str(file))
+    staff.check("No, or I counted them too")
+    staff.click_button("Review")
+    staff.see("12 → 11", "T-shirt, red, S", "stays at 12", "Units added: 0. Units written off: 1.")
+    staff.confirm("Record a count of 23 units of 2 SKUs at MAIN")
+    await_that(shop.is_idle)
+    staff.fill("shirt red" + Keys.ENTER, "Product name")
+    await_that(lambda: "navy" not in staff.text())
+    staff.see("T-shirt, red, S", "MAIN 11 8 0 3")
+
+
+def pack_one_parcel(staff, shop):
+    staff.visit(f"/slips?parcel={SCANNED}/1")
+    staff.see(f"Order {SCANNED}", NAMES[ORDERED[SCANNED]])
+    barcode = staff.browser.find_element(By.TAG_NAME, "figure").text
+    staff.visit("/pack")
+    staff.see("Ready for the next parcel.")
+    staff.scan(barcode)
+    staff.see("0 of 1", NAMES[ORDERED[SCANNED]])
+    staff.scan(ORDERED[SCANNED])
+    staff.see("Packed.")
+    staff.keys(Keys.F2)
+    staff.see(f"of order {SCANNED} has shipped")
+    assert shop.ledger_by_order("captures") == {SCANNED: PRICES[SCANNED]}
+
+
+def ship_the_rest_in_batches(staff, shop):
+    """Ship the pick list page by page. Only the first batch, which has the swapped order, gets the slow page checks."""
+    questions = []
+    for waiting in (299, 199, 99):
+        size = min(waiting, 100)
+        look = staff.see if waiting == 299 else staff.wait_for_text
+        staff.visit("/warehouse")
+        look("Pick list", f"{waiting} parcels")
+        staff.browser.find_element(By.CSS_SELECTOR, "[data-select-all]").click()
+        staff.click_button(f"Ship selected\N{NO-BREAK SPACE}({size})")
+        look(f"Ship {size} parcels")
+        for question in staff.browser.find_elements(By.CSS_SELECTOR, ".question"):
+            questions.append(question.text)
+            question.find_element(By.TAG_NAME, "input").click()
+        staff.click_button("Confirm")
+        staff.wait_for_text(f"Shipped {size} parcels.")
+        await_that(shop.is_idle, within_s=60)
+    [question] = questions
+    assert all(text in question for text in (SWAPPED, "T-shirt, navy, XL"))
+    staff.click_link("Warehouse")
+    staff.see("No parcels to ship.")
+
+
+def settle_a_return(staff, shop):
+    staff.visit(f"/order/{SWAPPED}")
+    staff.choose("The customer returns items")
+    staff.see("Create a return", "T-shirt, navy, XL")
+    staff.fill("1" + Keys.ENTER, "of 1")
+    staff.see("Confirm")
+    staff.click_button("Confirm")
+    staff.see("Return 1", "Awaiting goods")
+    await_that(shop.is_idle)
+    staff.click_link("Returns")
+    staff.see("To approve", SWAPPED)
+    staff.click_link("Receive", beside=SWAPPED)
+    staff.see("Units that arrived")
+    staff.check("Refund")
+    staff.click_button("Review")
+    staff.see("Confirm", "€20.42")
+    staff.click_button("Confirm")
+    staff.see("Effect:")
+    await_that(shop.is_idle)
+    staff.visit(f"/order/{SWAPPED}")
+    staff.see("Completed", "Refund of €20.42")
+
+
+def check_the_stock(shop):
+    expected = Counter(dict.fromkeys(SKUS, OPENING_STOCK + DELIVERED))
+    expected.subtract(sku for order_id, sku in ORDERED.items() if order_id != SWAPPED)
+    expected["TEE-RED-S"] -= 1
+    rows = shop.rows("SELECT sku, on_hand, allocated, backordered FROM stock_levels_v1 WHERE sku = ANY (%s)", SKUS)
+    assert sorted(rows) == sorted((sku, units, 0, 0) for sku, units in expected.items())
+
+
+def check_the_emails(mail):
+    """Each customer gets one shipping email, which names the product. The return adds two emails."""
+    subjects = defaultdict(list)
+    shipped = {**ORDERED, SWAPPED: "TEE-NAVY-XL"}
+    for message in mail.messages:
+        order_id = message["To"].addresses[0].username
+        subject = message["Subject"].removesuffix(f": order {order_id}")
+        subjects[order_id].append(subject)
+        if subject == SHIPPING_SUBJECT:
+            assert NAMES[shipped[order_id]] in message.get_body(("plain",)).get_content()
+    expected = {order_id: [SHIPPING_SUBJECT] for order_id in ORDERED}
+    expected[SWAPPED] += ["Your return is approved", "Your refund"]
+    assert subjects == expected
