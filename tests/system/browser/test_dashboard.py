@@ -52,7 +52,8 @@ def every_page(shop: DashboardServer) -> list[str]:
         shop.process_orders("DEAD", behavior=RISK_IS_DOWN)
     [(dead_letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
     parts = {"<key:order_id>": LONG_ID, "<int:dead_letter_id>": str(dead_letter_id), "<int:number>": "1"}
-    paths = [route.path for route in ROUTES if route.method == "GET" and not route.path.endswith(".csv")]
+    pages = [route for route in ROUTES if route.method == "GET" and route.name != "products"]  # that one returns JSON
+    paths = [route.path for route in pages if not route.path.endswith(".csv")]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
     return [*paths, f"/order/{LONG_ID}?reveal=1", f"/order/{LONG_ID}?as_of=0s", "/there-is-no-such-page"]
