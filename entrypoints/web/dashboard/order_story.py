@@ -30,7 +30,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.manual_responses import MANUAL
-from orderwright.domain.process.core.shop_connection import ShopOrderRead
+from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
 from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.streams import parse_stream
 from orderwright.domain.values import Money
@@ -127,7 +127,7 @@ class _Story(Formatter):
             return Sentence(at, person, f"recorded that {subject} {text}")
         return Sentence(at, subject.capitalize(), text)
 
-    def _values(self, recorded: RecordedEvent) -> dict[str, Any]:
+    def _values(self, recorded: RecordedEvent) -> dict[str, Any]:  # noqa: C901, PLR0912 - one case per event
         """Return the event's fields, and the derived values that its sentence needs."""
         event = recorded.event
         values = {"parcel": f"parcel {parse_stream(recorded.stream)[2]}", "edit": edit_of(event)}
@@ -153,6 +153,8 @@ class _Story(Formatter):
                 values["parcel"] = format_parcel(event.fulfillment_id)
             case payments.RefundPromised():
                 values["shares"] = event.total()
+            case ShopConflictDetected():  # this event stores only a sentence
+                values["description"] = formatting.readable(self.zone, event.description)
             case StepSucceeded() if event.email_rejection():
                 values["email"] = email_description(event.part, event.ordinal)
                 values["email_rejection"] = event.email_rejection()
@@ -160,6 +162,8 @@ class _Story(Formatter):
                 values["job"] = describe_job(
                     self.view, JobKey(self.view.order_id, event.step, event.part, event.ordinal)
                 )
+            case _:
+                pass
         return values
 
     def convert_field(self, value: Any, conversion: str | None) -> Any:  # noqa: ANN401 - any field of an event

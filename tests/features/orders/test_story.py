@@ -86,14 +86,14 @@ def test_an_order_with_a_return_takes_ten_sentences(shop):
     do(shop, c.ReceiveReturn("o1", number=1, restock=True, resolution="refund"), "api:scanner")
     assert story(shop) == [
         "The customer placed the order for €44.99.",
-        "The payment provider authorized €44.99.",
+        "The payment provider approved a payment of €44.99.",
         "ada marked parcel 1 as shipped.",
-        "The payment provider captured €44.99 for parcel 1.",
+        "The payment provider charged €44.99 for parcel 1.",
         "Orderwright marked parcel 1 as delivered.",
-        "The customer requested return 1 of 1 × Teapot (wrong size).",
+        "The customer requested return 1 for 1 × Teapot (wrong size).",
         "ben approved return 1.",
         "The API client scanner received return 1, restocking 1 × Teapot.",
-        "The API client scanner settled return 1 with a refund of €30.00.",
+        "The API client scanner completed return 1 with a refund of €30.00.",
         "The payment provider refunded €30.00.",
     ]
 
@@ -117,7 +117,7 @@ def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_z
         "The shop asked to cancel the order (reason: customer).",
         "Orderwright cancelled 2 × Cup, {blue} * and 1 × Teapot (reason: customer).",
         "Orderwright cancelled parcel 1.",
-        "The payment provider released €44.99 of the authorization.",
+        "The payment provider released €44.99 of the approved payment.",
     ]
 
 
@@ -141,7 +141,7 @@ def test_a_result_that_staff_entered_is_told_as_their_record(shop):
     captured = payments.Captured(key="k", fulfillment_id="o1+1", reference="ch_1", amount=PRICE, at=NOON)
     resolved = StepDiscarded(step=Step.CAPTURE, part=1, ordinal=1, by="web:ada", note="", at=NOON)
     assert told(shop, captured, resolved, meta=command_by("web:ada", "conclude:letter-1:x")) == [
-        "ada recorded that the payment provider captured €44.99 for parcel 1.",
+        "ada recorded that the payment provider charged €44.99 for parcel 1.",
         "ada manually resolved the failure to capture the payment for a parcel (parcel 1).",
     ]
 

@@ -1,7 +1,10 @@
 """Validate the example orders in the order schema reference."""
 
-from orderwright.application.submission import parse_order
+import json
+
+from orderwright.application.submission import order_schema, parse_order
 from orderwright.application.submission.schema import Line, OrderSubmission
+from orderwright.entrypoints.cli.dev import SAMPLE_ORDER
 from tests.kit.docs.page import Page
 
 PAGE = Page("docs/reference/order-schema.md")
@@ -14,3 +17,10 @@ def test_examples_are_valid_and_cover_the_schema() -> None:
     assert set(OrderSubmission.model_fields) - order_fields == {"note"}
     line_fields = {name for order in examples for line in order.lines for name in line.model_fields_set}
     assert set(Line.model_fields) - line_fields == {"discount"}
+
+
+def test_the_first_examples_have_what_emails_and_the_customers_page_need() -> None:
+    documents = [json.dumps(SAMPLE_ORDER), json.dumps(order_schema()["examples"][0])]
+    documents += [page.blocks("json")[0] for page in (PAGE, Page("docs/tutorial.md"))]
+    for order in (parse_order(document.encode()) for document in documents):
+        assert all([order.email, order.ship_to.name, order.ship_to.postal_code, *(line.name for line in order.lines)])
