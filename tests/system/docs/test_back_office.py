@@ -258,7 +258,7 @@ def test_orders_are_found_held_and_cancelled_and_stock_is_changed(shop):
     shop.submit("WEB-2003", not_before="2099-01-01")
     _attention, by_email, order, stock = map(shop.run, ORDERS.blocks("sh")[0].splitlines())
     assert ("WEB-2001" in by_email, "WEB-2003" in by_email) == (True, False)
-    assert ("OrderClosed" in order, "CUP-BLUE" in stock) == (True, True)
+    assert ("WEB-2001: Finished" in order, "CUP-BLUE" in stock) == (True, True)
     shop.run(*ORDERS.shell_blocks_under("Hold, release or cancel an order"))
     assert shop.order("WEB-2003").outcome == "cancelled"
     shop.run(*ORDERS.shell_blocks_under("Receive and adjust stock"))
