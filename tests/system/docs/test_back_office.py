@@ -81,7 +81,9 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
     assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
     order, stock = past.replace("2026-11-23T14:30", f"{before:%Y-%m-%dT%H:%M:%S.%f}").splitlines()
-    assert ("OrderClosed" in shop.run(order), "Refunded" in shop.run(order)) == (True, False)
+    assert ("A-1001: This is the order as it was" in shop.run(order), "REFUNDS" in shop.run(order)) == (True, False)
+    events = shop.run(f"{order} --all")
+    assert ("OrderClosed" in events, "Refunded" in events) == (True, False)
     assert {row["sku"]: row["on_hand"] for row in json.loads(shop.run(f"{stock} --json"))} == {
         "CUP-BLUE": 99,
         "TEA": 99,
