@@ -106,7 +106,7 @@ def ignore_cancellations(view, edit):
     ("owner", "name", "bug", "expected", "seed"),
     [
         (scheduling, "owed_surplus", lambda _view: {}, "twice", 14),
-        (departures, "_unplanned_units", lambda *_: (), "twice", 6),
+        (departures, "_unplanned_units", lambda *_: (), "twice", 15),
         (departures, "_deduct_unplanned", lambda *_: (), "stock", 13),
         (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
         (Order, "is_incomplete", lambda _order: False, "incomplete", 5),
@@ -119,7 +119,7 @@ def ignore_cancellations(view, edit):
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
         (allocation, "_places", lambda *_: {}, "overtaken", 5),
-        (edits, "payment_must_wait", lambda _view: False, "early", 2018),
+        (edits, "payment_must_wait", lambda _view: False, "early", 84),
         (edits, "_spare", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),

@@ -2,6 +2,7 @@
 
 import pytest
 from selenium.webdriver import Keys
+from selenium.webdriver.common.by import By
 
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.web.dashboard_server import WRONG_AMOUNT_AUTHORIZED
@@ -23,6 +24,13 @@ def open_form(user, order_id, action):
     user.choose(action)
 
 
+def confirm_contents(user):
+    """Answer the question about a changed parcel."""
+    user.wait_for_text("This box contains exactly")
+    user.browser.find_element(By.NAME, "contents").click()
+    user.click_button("Review")
+
+
 def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     order_id, before = f"HURRY-{javascript}", shop.on_hand("TEA")
     shop.process_orders(order_id, **TWO_TEAS)
@@ -40,6 +48,7 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
 
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside=order_id)
+    confirm_contents(user)
     assert shop.ledger("captures", order_id) == []
     user.confirm(f"Ship 1 {TIMES} TEA and capture €25.00")
     assert (shop.ledger("captures", order_id), shop.on_hand("TEA")) == ([2500], before - 1)
@@ -176,6 +185,9 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.click_link("Warehouse")
     assert "SHIRT-M" not in user.wait_for_text("SHIRT-L")
     user.click_button("Mark shipped", beside="SIZE")
+    user.wait_for_text("Parcel 1 of this order was cancelled")
+    assert (user.evaluate("lowContrastText(4.5)"), user.evaluate("horizontalOverflow()")) == ([], [])
+    confirm_contents(user)
     user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture €25.00")
     ledger = [shop.ledger(table, "SIZE") for table in ("authorizations", "captures", "voids", "refunds")]
     assert (ledger, shop.on_hand("SHIRT-M"), shop.on_hand("SHIRT-L")) == ([[2500], [2500], [], []], 10, 9)
