@@ -3,7 +3,6 @@
 import re
 from collections.abc import Iterator
 from functools import partial
-from itertools import chain
 
 from werkzeug import Request
 
@@ -66,7 +65,8 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
         note=note(request),
     )
     done = Redirect("Edit requested.", "order", {"order_id": order_id})
-    names = {line.sku: line.name for line in chain(command.swap, command.add) if line.name}
+    new_lines: list[Swap | NewLine] = [*command.swap, *command.add]
+    names = {line.sku: line.name for line in new_lines if line.name}
     explain = partial(_explain, command)
     try:
         return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain, names=names)

@@ -48,7 +48,7 @@ def test_reviews_name_the_products_and_warn_only_of_what_cannot_be_undone(shop, 
     assert "undone" not in new_return + adjustment
     admin.submit("/order/o1", "/create-return/", **{"line-1": "1"})
     catch_up(database)
-    assert f"Return 1 Awaiting goods 1 {TIMES} {name} cup" in " ".join(admin.page("/returns").text.split())
+    assert f"Return 1 awaiting goods 1 {TIMES} {name} cup" in " ".join(admin.page("/returns").text.split())
 
 
 def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):
