@@ -14,7 +14,6 @@ import time
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Protocol
 
 import structlog
 
@@ -33,19 +32,13 @@ CLEANUP_INTERVAL_S = 60.0
 HEARTBEAT_INTERVAL_S = 1.0
 
 
-class StoreMessage(Protocol):
-    """Store a message and return its dead letter ID."""
-
-    def __call__(self, message: RejectedMessage) -> int: ...
-
-
 class DeadLetterConsumer:
     """Consumer that stores dead-lettered messages for operators to review."""
 
     def __init__(
         self,
         consumer: Consumer,
-        store: StoreMessage,
+        store: Callable[[RejectedMessage], int],
         cleanup: Callable[[], int] = lambda: 0,
         *,
         cleanup_interval_s: float = CLEANUP_INTERVAL_S,

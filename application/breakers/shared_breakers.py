@@ -16,26 +16,9 @@ from datetime import datetime, timedelta
 
 import structlog
 
+from orderwright.application.breakers import model
 from orderwright.application.breakers.call_window import TripReason
 from orderwright.application.breakers.local_state import LocalBreakerState
-from orderwright.application.breakers.model import (
-    NEVER,
-    BacklogMeasured,
-    Breaker,
-    BreakerStore,
-    CallSucceeded,
-    Changed,
-    Granted,
-    Input,
-    Limits,
-    Output,
-    Pause,
-    ProbeFinished,
-    RequestGrants,
-    ReturnGrants,
-    State,
-    Trip,
-)
 from orderwright.application.breakers.outage_retry_exemption import (
     ExcludeOutageTime,
     OutageCredits,
@@ -71,10 +54,10 @@ class SharedBreakers:
 
     def __init__(  # noqa: PLR0913 - the simulation injects the clock and the random source
         self,
-        store: BreakerStore,
+        store: model.BreakerStore,
         *,
         process: str,
-        limits: Limits | None = None,
+        limits: model.Limits | None = None,
         restore_attempts: RestoreAttempts = no_outage_credit,
         exclude_outage_time: ExcludeOutageTime = no_outage_credit,
         refresh_interval_s: float = 0.5,
@@ -83,7 +66,7 @@ class SharedBreakers:
     ) -> None:
         self._store = store
         self._process = process
-        self._limits = limits or Limits()
+        self._limits = limits or model.Limits()
         self._outage_credits = OutageCredits(restore_attempts, exclude_outage_time, clock)
         self._refresh_interval_s = refresh_interval_s
         self._clock = clock
@@ -97,9 +80,9 @@ class SharedBreakers:
         self._refreshed_at = float("-inf")
         self._urgent = False
         self._store_unavailable = False
-        self._time: tuple[datetime, float] = (NEVER, 0.0)
+        self._time: tuple[datetime, float] = (model.NEVER, 0.0)
 
-    def set_limits(self, limits: Limits) -> None:
+    def set_limits(self, limits: model.Limits) -> None:
         """Apply new thresholds, keeping the recorded calls."""
         self._limits = limits
         for local in self._local_states.values():
@@ -143,8 +126,8 @@ class SharedBreakers:
         if local is None:
             return requested
         with local.update_lock:
-            outputs = self._apply_shared(local, RequestGrants(count=requested + local.debt, holder=self._process))
-            granted = [output for output in outputs if isinstance(output, Granted)]
+            outputs = self._apply_shared(local, model.RequestGrants(count=requested + local.debt, holder=self._process))
+            granted = [output for output in outputs if isinstance(output, model.Granted)]
             return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
 
     def return_unused(self, dependency: str, count: int, /) -> None:
@@ -155,7 +138,7 @@ class SharedBreakers:
         permits, tokens = local.take_unused_grants(count)
         if permits or tokens:
             with local.update_lock:
-                self._apply_shared(local, ReturnGrants(permits=permits, tokens=tokens))
+                self._apply_shared(local, model.ReturnGrants(permits=permits, tokens=tokens))
 
     def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless the call is allowed."""
@@ -194,7 +177,7 @@ class SharedBreakers:
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
             succeeded, order_id = not (failed or slow), job.key.order_id
-            probed = ProbeFinished(
+            probed = model.ProbeFinished(
                 permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
             )
             run_blocking(lambda: self._record_result(local, probed))
@@ -202,7 +185,7 @@ class SharedBreakers:
         if failed and (local.breaker.dependency, job.key.order_id) in self._outliers:
             return
         if not failed and local.breaker.is_affected_by_success(job.key.order_id):
-            run_blocking(lambda: self._record_result(local, CallSucceeded(order_id=job.key.order_id)))
+            run_blocking(lambda: self._record_result(local, model.CallSucceeded(order_id=job.key.order_id)))
         now = self._clock()
         tripped = local.record_call(job, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
@@ -216,10 +199,10 @@ class SharedBreakers:
         with local.update_lock:
             breaker = local.breaker
             forced = breaker.forced and not breaker.is_override_expired(self._now())
-            if forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
+            if forced or breaker.state not in {model.State.CLOSED, model.State.RECOVERING}:
                 return
             rate = self._normal_rate(local)
-            event = Trip(
+            event = model.Trip(
                 why=tripped.reason,
                 failure_rate=tripped.failure_rate,
                 normal_rate=rate,
@@ -227,14 +210,14 @@ class SharedBreakers:
                 orders=tripped.orders,
             )
             outputs = self._apply_shared(local, event)
-        if any(isinstance(output, Changed) for output in outputs):
+        if any(isinstance(output, model.Changed) for output in outputs):
             self._restore_attempts(local, tripped.failing_since)
 
     def _restore_attempts(self, local: LocalBreakerState, failing_since: float) -> None:
         ago = timedelta(seconds=self._clock() - failing_since)
         self._outage_credits.restore_attempts(local.breaker.dependency, self._now() - ago - OUTAGE_START_MARGIN)
 
-    def _record_result(self, local: LocalBreakerState, event: ProbeFinished | CallSucceeded) -> None:
+    def _record_result(self, local: LocalBreakerState, event: model.ProbeFinished | model.CallSucceeded) -> None:
         with local.update_lock:
             self._apply_shared(local, event)
 
@@ -242,31 +225,35 @@ class SharedBreakers:
         """Free the permit for another call, and share any pause that the service requested with all processes."""
         with local.update_lock:
             if permit is not None:
-                self._apply_shared(local, ReturnGrants(permits=frozenset({permit})))
+                self._apply_shared(local, model.ReturnGrants(permits=frozenset({permit})))
             if isinstance(error, errors.RateLimited):
                 rate = self._normal_rate(local)
                 self._apply_shared(
-                    local, Pause(seconds=error.retry_after_s, why=_describe_error(error), normal_rate=rate)
+                    local, model.Pause(seconds=error.retry_after_s, why=_describe_error(error), normal_rate=rate)
                 )
 
-    def _apply_shared(self, local: LocalBreakerState, event: Input) -> Iterable[Output]:
+    def _apply_shared(self, local: LocalBreakerState, event: model.Input) -> Iterable[model.Output]:
         """Apply an event to the shared breaker with compare-and-set. The caller must hold `local.update_lock`."""
         for _ in range(MAX_CAS_ATTEMPTS):
             before, unsaved = local.snapshot()
             after, outputs = apply(before, event, self._now(), self._limits)
-            changes = [output for output in outputs if isinstance(output, Changed)]
+            changes = [output for output in outputs if isinstance(output, model.Changed)]
             if after == before or self._write(local, after, unsaved, changes):
                 return outputs
         log.error("circuit breaker update failed: too many conflicts", dependency=local.breaker.dependency)
         return ()
 
     def _write(
-        self, local: LocalBreakerState, after: Breaker, earlier: Sequence[Changed], changes: Sequence[Changed]
+        self,
+        local: LocalBreakerState,
+        after: model.Breaker,
+        earlier: Sequence[model.Changed],
+        changes: Sequence[model.Changed],
     ) -> bool:
         """Store the new state. On a version conflict, or if the database time is unknown, reload and return False."""
         history, unsaved = (*earlier, *changes), None
         try:
-            if self._time[0] == NEVER or not self._store.compare_and_set(after, history, process=self._process):
+            if self._time[0] == model.NEVER or not self._store.compare_and_set(after, history, process=self._process):
                 self._reload()
                 return False
             after = replace(after, version=after.version + 1)
@@ -276,7 +263,7 @@ class SharedBreakers:
         self._update_local(local, after, self._clock(), unsaved=unsaved)
         for change in changes:
             _log_transition(after.dependency, change.before, change.after, change.why, change.who)
-            if change.after is State.CLOSED and change.before is not State.CLOSED:
+            if change.after is model.State.CLOSED and change.before is not model.State.CLOSED:
                 self._outage_credits.exclude_outage_time(after.dependency, after.troubled_since, self._now())
         return True
 
@@ -285,7 +272,7 @@ class SharedBreakers:
 
         The rate is saved only when a breaker leaves the closed state. In other states, return 0 without a query.
         """
-        if local.breaker.state is not State.CLOSED:
+        if local.breaker.state is not model.State.CLOSED:
             return 0.0
         try:
             return self._store.normal_rate(local.breaker.dependency, slot_s=SLOT_S)
@@ -315,7 +302,7 @@ class SharedBreakers:
         for name in shared:
             self._local_state(name)
         for name, local in self._local_states.items():
-            stored = shared.get(name, Breaker(dependency=name))
+            stored = shared.get(name, model.Breaker(dependency=name))
             previous = self._update_local(local, stored, requested_at)
             if previous is not None and (previous.state, previous.forced) != (stored.state, stored.forced):
                 _log_transition(name, previous.state, stored.state, stored.why, "")
@@ -323,11 +310,11 @@ class SharedBreakers:
     def _update_local(
         self,
         local: LocalBreakerState,
-        breaker: Breaker,
+        breaker: model.Breaker,
         requested_at: float,
         *,
-        unsaved: Sequence[Changed] | None = None,
-    ) -> Breaker | None:
+        unsaved: Sequence[model.Changed] | None = None,
+    ) -> model.Breaker | None:
         previous = local.update(breaker, self._clock(), requested_at=requested_at, unsaved=unsaved)
         self._limited = frozenset(name for name, local in self._local_states.items() if local.breaker.is_limited())
         self._outliers = frozenset(
@@ -337,12 +324,12 @@ class SharedBreakers:
         )
         return previous
 
-    def _unsynced_trips(self) -> list[tuple[LocalBreakerState, Trip]]:
+    def _unsynced_trips(self) -> list[tuple[LocalBreakerState, model.Trip]]:
         """Return a `Trip` for each breaker that opened locally while the store was unavailable."""
         return [
             (local, _trip_event(local.breaker, self._random()))
             for local in self._local_states.values()
-            if local.unsynced and local.breaker.state is State.OPEN
+            if local.unsynced and local.breaker.state is model.State.OPEN
         ]
 
     def _check_backlog(self, local: LocalBreakerState) -> None:
@@ -352,7 +339,7 @@ class SharedBreakers:
         if backlog >= limit:
             return  # only a lower bound, which would look small if recovery started or sped up during the count
         with local.update_lock:
-            self._apply_shared(local, BacklogMeasured(backlog=backlog))
+            self._apply_shared(local, model.BacklogMeasured(backlog=backlog))
 
     def _flush_call_counts(self) -> None:
         successes = {name: local.take_success_counts(self._slot()) for name, local in self._local_states.items()}
@@ -394,10 +381,12 @@ def _describe_error(error: Exception | None) -> str:
     return f"{type(error).__name__}: {error}"[:200]
 
 
-def _trip_event(breaker: Breaker, jitter: float) -> Trip:
-    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=jitter)
+def _trip_event(breaker: model.Breaker, jitter: float) -> model.Trip:
+    return model.Trip(
+        why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=jitter
+    )
 
 
-def _log_transition(dependency: str, before: State, after: State, reason: str, operator: str) -> None:
-    level = log.info if after is State.CLOSED else log.warning
+def _log_transition(dependency: str, before: model.State, after: model.State, reason: str, operator: str) -> None:
+    level = log.info if after is model.State.CLOSED else log.warning
     level("breaker", dependency=dependency, before=before.value, after=after.value, reason=reason, who=operator)

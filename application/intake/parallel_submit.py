@@ -19,7 +19,6 @@ from io import BytesIO
 from multiprocessing import active_children, get_context, parent_process
 from multiprocessing.context import ForkContext
 from multiprocessing.util import Finalize
-from types import TracebackType
 from typing import Protocol, Self, cast, runtime_checkable
 
 from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine
@@ -124,9 +123,7 @@ class ProcessPool:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self._sequencer.end()
         self._pool.shutdown(cancel_futures=True)
 

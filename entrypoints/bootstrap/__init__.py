@@ -10,40 +10,24 @@ from typing import TYPE_CHECKING
 from orderwright.entrypoints.lazy_imports import loader
 
 if TYPE_CHECKING:
-    from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
-    from orderwright.entrypoints.bootstrap import processes
-    from orderwright.entrypoints.bootstrap.dependency_container import Runtime
-    from orderwright.entrypoints.bootstrap.process_config import settings_of
-    from orderwright.entrypoints.bootstrap.projections import Projections
-    from orderwright.infrastructure.embedded.shared_server import stop_left_behind
-    from orderwright.infrastructure.gateways.missing_settings import missing_settings
+    from orderwright.application.ports.messaging import DEAD_QUEUE as DEAD_QUEUE
+    from orderwright.application.ports.messaging import INTAKE_QUEUE as INTAKE_QUEUE
+    from orderwright.entrypoints.bootstrap import processes as processes
+    from orderwright.entrypoints.bootstrap.dependency_container import Runtime as Runtime
+    from orderwright.entrypoints.bootstrap.process_config import settings_of as settings_of
+    from orderwright.entrypoints.bootstrap.projections import Projections as Projections
+    from orderwright.infrastructure.embedded.shared_server import stop_left_behind as stop_left_behind
+    from orderwright.infrastructure.gateways.missing_settings import missing_settings as missing_settings
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
-    from orderwright.infrastructure.messaging.admin import broker_definitions
-    from orderwright.infrastructure.messaging.wakeups import QUEUES
+    from orderwright.infrastructure.messaging.admin import broker_definitions as broker_definitions
+    from orderwright.infrastructure.messaging.wakeups import QUEUES as QUEUES
     from orderwright.infrastructure.outbox import writer as outbox_writer
-    from orderwright.infrastructure.postgres.migration_files import migration_sql
-    from orderwright.infrastructure.postgres.web_users import WebUsers
-    from orderwright.infrastructure.serialization.json_schemas import export_schemas
-    from orderwright.infrastructure.tls_warning import is_local_host
+    from orderwright.infrastructure.postgres.migration_files import migration_sql as migration_sql
+    from orderwright.infrastructure.postgres.web_users import WebUsers as WebUsers
+    from orderwright.infrastructure.serialization.json_schemas import export_schemas as export_schemas
+    from orderwright.infrastructure.tls_warning import is_local_host as is_local_host
 
-__all__ = [
-    "DEAD_QUEUE",
-    "INTAKE_QUEUE",
-    "QUEUES",
-    "Projections",
-    "Runtime",
-    "WebUsers",
-    "broker_definitions",
-    "export_schemas",
-    "is_local_host",
-    "migration_sql",
-    "missing_settings",
-    "outbox_writer",
-    "processes",
-    "service_protocol",
-    "settings_of",
-    "stop_left_behind",
-]
+__all__ = ["outbox_writer", "service_protocol"]  # besides the names that are imported `as` themselves
 
 __getattr__ = loader(
     __name__,

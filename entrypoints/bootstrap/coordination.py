@@ -139,7 +139,7 @@ def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
 
 def etcd(settings: Settings) -> "Etcd":
     """Create a client for the configured etcd cluster. Raises `Misconfigured`."""
-    from orderwright.infrastructure.etcd.factory import connect
+    from orderwright.infrastructure.etcd.client import connect  # imported on demand: urllib3 is slow to load
 
     return connect(_access(settings))
 

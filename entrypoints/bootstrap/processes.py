@@ -3,20 +3,17 @@
 The main loop of each process updates a heartbeat. Liveness checks use the heartbeat to detect a stuck process.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
-from orderwright.application.breakers.shared_breakers import SharedBreakers
+from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-from orderwright.application.engine.telemetry import Telemetry
-from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender, skip_paused
+from orderwright.application.engine.wakeups import WakeUpSender, skip_paused
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, Inbound
 from orderwright.application.recovery.erasures import start_repeating_erasures
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.jobs import Step
@@ -24,13 +21,11 @@ from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.entrypoints.bootstrap import process_config
 from orderwright.entrypoints.process_tuning import fit_to_open_file_limit, tune_gc
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
-from orderwright.infrastructure.messaging.broker import Broker
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.wakeups import decode_wakeups, queue_of
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.durability_check import log_durability
-from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.partition_assignment import RelayAssigner
@@ -74,27 +69,8 @@ def step_worker(
         runtime.queries.products.names,
     )
     gateways = replace(gateways, custom_steps=runtime.gateway.custom_steps())
-    process = build_worker_process(
-        name or process_config.default_name("worker"),
-        steps,
-        live=runtime.live_settings.watcher(),
-        store=runtime.storage.store(),
-        gateways=DecryptingGateway(
-            gateways,
-            runtime.storage.key_store(),
-            runtime.storage.label_files(),
-            CustomerLinks.from_settings(runtime.settings),
-        ),
-        cooperative_services=gateways.cooperative_services,
-        ceilings=gateways.max_concurrency,
-        broker=runtime.messaging.broker(),
-        send_wakeups=runtime.messaging.wakeup_sender(),
-        breakers=runtime.breakers.breakers("worker"),
-        rates=runtime.breakers.call_rates(),
-        inbox=inbox,
-        telemetry=runtime.monitoring.worker_telemetry(),
-        heartbeat=heartbeat,
-    )
+    name = name or process_config.default_name("worker")
+    process = _worker_process(runtime, name, frozenset(steps), gateways, inbox, heartbeat)
     process.worker.lease.on_acquired = lambda: start_repeating_erasures(  # a new timeline ends every lease
         runtime.storage.store().restores, runtime.customers.erasure_log, runtime.customers.repeat_erasures
     )
@@ -233,32 +209,30 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: Heart
     return process
 
 
-def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
+def _worker_process(
+    runtime: "Runtime",
     name: str,
-    steps: Iterable[Step],
-    *,
-    live: SettingsWatcher,
-    store: PostgresStore,
-    gateways: DecryptingGateway,
-    cooperative_services: frozenset[str],
-    ceilings: Mapping[str, int],
-    broker: Broker,
-    send_wakeups: SendWakeUps,
-    breakers: SharedBreakers,
-    rates: CallRates,
+    steps: frozenset[Step],
+    router: "GatewayRouter",
+    inbox: "InboxProcessor | None",
     heartbeat: HeartbeatPort | None,
-    telemetry: Telemetry,
-    inbox: "InboxProcessor | None" = None,
 ) -> WorkerProcess:
     """Build a worker for these steps that applies live settings changes."""
-    settings = process_config.worker_settings(live.current(), name, frozenset(steps))
+    live = runtime.live_settings.watcher()
+    store = runtime.storage.store()
+    links = CustomerLinks.from_settings(runtime.settings)
+    gateways = DecryptingGateway(router, runtime.storage.key_store(), runtime.storage.label_files(), links)
+    broker = runtime.messaging.broker()
+    wake_up_sender = WakeUpSender(runtime.messaging.wakeup_sender())
+    breakers = runtime.breakers.breakers("worker")
+    rate_limiter = RateLimiter(breakers, runtime.breakers.call_rates())
+    telemetry = runtime.monitoring.worker_telemetry()
+    settings = process_config.worker_settings(live.current(), name, steps)
     dlq_publisher = broker.publisher()
     dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
     queues = [queue_of(step) for step in sorted(settings.steps)]
     slow_polling_broker = replace(broker, settings=replace(broker.settings, poll_interval_s=POLL_INTERVAL_S))
     consumer = slow_polling_broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
-    wake_up_sender = WakeUpSender(send_wakeups)
-    rate_limiter = RateLimiter(breakers, rates)
     worker = StepWorker(
         store,
         gateways,
@@ -271,8 +245,8 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
         telemetry=telemetry,
         prepare=gateways.prepare,
         encrypt_note=gateways.encrypt_note,
-        cooperative_services=cooperative_services,
-        ceilings=fit_to_open_file_limit(ceilings),
+        cooperative_services=router.cooperative_services,
+        ceilings=fit_to_open_file_limit(router.max_concurrency),
         save_saturation=store.save_saturation,
     )
     if telemetry.metrics:
@@ -284,13 +258,12 @@ def build_worker_process(  # noqa: PLR0913 - the worker's dependencies
         worker.apply_settings(process_config.worker_settings(effective, name, settings.steps))
 
     live.on_change(apply_settings)
-    unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
     return WorkerProcess(
-        worker,
-        consumer,
-        wake_up_sender,
-        unknown_orders,
-        dlq_publisher,
+        worker=worker,
+        consumer=consumer,
+        wake_up_sender=wake_up_sender,
+        unknown_orders=UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter),
+        dlq_publisher=dlq_publisher,
         decode=decode_wakeups,
         before_start=tune_gc,
         inbox=inbox,

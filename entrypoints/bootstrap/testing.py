@@ -21,6 +21,7 @@ from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.gateways.adapter_selection import Services
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.workers.step_worker.mailbox import WakeUp
@@ -107,7 +108,7 @@ class InProcessPipeline:
                 raise Misconfigured(
                     f"the test pipeline never calls external services; set the service of {warehouse.id} to manual"
                 )
-        built_in = Services(settings, ExitStack())
+        built_in = Services(AdapterContext(settings, ExitStack()))
         return replace(
             fakes.gateways(),
             risk=built_in.risk() if settings.risk_service else fakes.risk,

@@ -11,7 +11,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from subprocess import Popen, TimeoutExpired
-from types import TracebackType
 
 import psycopg
 from psycopg import sql
@@ -33,6 +32,7 @@ from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
 from orderwright.infrastructure.embedded.waiting import wait_until
 
+DATABASE = "orderwright"
 SOCKET_PORT = 5432  # without TCP, only used in the socket's file name
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 20.0
@@ -89,21 +89,19 @@ class EmbeddedStatus:
 class EmbeddedPostgres:
     """A PostgreSQL server stored in one directory. `start` and `stop` are idempotent and may be called in any order."""
 
-    def __init__(  # noqa: PLR0913 - independent options with defaults
+    def __init__(
         self,
         directory: Path,
         *,
         listen_tcp: bool = False,
         port: int | None = None,
         durable: bool = True,
-        database: str = "orderwright",
         settings: Mapping[str, str] | None = None,
         binaries: Binaries | None = None,
     ) -> None:
         self._layout = Layout(Path(os.path.abspath(directory)))  # noqa: PTH100 - resolve() would follow links
         self._listen_tcp = listen_tcp
         self._port = port
-        self._database = database
         self._durable = durable
         self._settings = {**({} if durable else NOT_DURABLE), **(settings or {})}
         self._binaries = binaries
@@ -156,9 +154,7 @@ class EmbeddedPostgres:
     def __enter__(self) -> ServerAddress:
         return self.start()
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.stop()
 
     def _start_or_attach(self) -> ServerAddress:
@@ -240,7 +236,7 @@ class EmbeddedPostgres:
         return ServerAddress(
             socket_directory=server.socket_directory,
             port=server.port,
-            database=self._database,
+            database=DATABASE,
             listens_on_tcp=bool(server.tcp_address),
             password=self._layout.password(),
         )

@@ -16,6 +16,7 @@ from orderwright.infrastructure.etcd.json_encoding import (
     to_base64,
 )
 from orderwright.infrastructure.etcd.transport import Refused, Transport
+from orderwright.infrastructure.tls_warning import warn_if_remote
 
 NOT_FOUND = 5
 DEADLINE_S = 5.0
@@ -105,3 +106,10 @@ class Etcd:
 
     def _call(self, path: str, body: Json, deadline_s: float | None = None) -> Reply:
         return self._transport.call(path, body, deadline_s=min(deadline_s or self.deadline_s, self.deadline_s))
+
+
+def connect(config: EtcdConfig) -> Etcd:
+    """Create a client without connecting, warning about remote endpoints that do not use TLS."""
+    if not config.tls:
+        warn_if_remote("coordination_url", (endpoint.host for endpoint in config.endpoints), "use etcds:// and etcd_ca")
+    return Etcd(config)

@@ -30,7 +30,7 @@ def build_router(
     product_names: ProductNames | None = None,
 ) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
-    services = Services(settings, exit_stack, bindings, shipments, product_names)
+    services = Services(AdapterContext(settings, exit_stack, bindings, shipments, product_names))
     ports = GatewayRouter(
         payments=services.payments(),
         carrier=services.carrier(),
@@ -61,7 +61,7 @@ def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) 
             "service's URL"
         )
     # A simulated service that is called alone cannot act on another one.
-    services = Services(settings.model_copy(update={"allow_simulated": (name,)}), exit_stack)
+    services = Services(AdapterContext(settings.model_copy(update={"allow_simulated": (name,)}), exit_stack))
     ports: dict[str, Callable[[], Any]] = {
         "payment": services.payments,
         "carrier": services.carrier,
@@ -88,20 +88,13 @@ def invalid_token_router(name: str, settings: Settings, exit_stack: ExitStack) -
 class Services:
     """Adapter factory.
 
-    Adapters close with `exit_stack`. For `cooperative_services` and `max_concurrency`, see `GatewayRouter`.
+    Adapters close with the context's `exit_stack`. For `cooperative_services` and `max_concurrency`, see `GatewayRouter`.
     """
 
-    def __init__(
-        self,
-        settings: Settings,
-        exit_stack: ExitStack,
-        bindings: PaymentBindings | None = None,
-        shipments: CarrierShipments | None = None,
-        product_names: ProductNames | None = None,
-    ) -> None:
-        self._context = AdapterContext(settings, exit_stack, bindings, shipments, product_names)
-        self._settings = settings
-        self._exit_stack = exit_stack
+    def __init__(self, context: AdapterContext) -> None:
+        self._context = context
+        self._settings = context.settings
+        self._exit_stack = context.exit_stack
         self.cooperative_services: set[str] = set()
         self.max_concurrency: dict[str, int] = {}
 
@@ -130,7 +123,8 @@ class Services:
 
     def own_warehouse(self, warehouse_id: str) -> outside.Warehouse:
         """Build the adapter for the service that a warehouse names, with its own connections and token."""
-        own, name = Services(self._settings.of_warehouse(warehouse_id), self._exit_stack), f"warehouse:{warehouse_id}"
+        own = Services(AdapterContext(self._settings.of_warehouse(warehouse_id), self._exit_stack))
+        name = f"warehouse:{warehouse_id}"
         try:
             adapter = own.warehouse()
         except Misconfigured as error:

@@ -81,7 +81,7 @@ def status(dsn: str, *, folder: Traversable | None = None) -> list[MigrationStat
     lines = [
         MigrationStatus(version=version, name=row.name, state="applied", applied_at=row.applied_at)
         for version, row in applied.items()
-        if version > PGMQ_VERSION or not _pgmq_is_pending(pending)
+        if version > PGMQ_VERSION or PGMQ_VERSION not in pending
     ]
     lines += [MigrationStatus(version=version, name=name, state="pending") for version, name in pending.items()]
     return sorted(lines, key=lambda line: line.version)
@@ -119,7 +119,7 @@ def up(
         _check_compatible(_applied(connection), migrations)
         pending = _pending(connection, migrations)
         connection.execute(sql.SQL("SET statement_timeout = {}").format(STATEMENT_TIMEOUT))
-        done = [_install_pgmq(connection)] if _pgmq_is_pending(pending) else []
+        done = [_install_pgmq(connection)] if PGMQ_VERSION in pending else []
         for name in done:
             on_progress(name)
         for migration in migrations:
@@ -164,10 +164,6 @@ def _pending(connection: Connection, migrations: list[Migration]) -> dict[int, s
     applied = _applied(connection)
     pending = {} if pgmq_install.is_installed(connection) and PGMQ_VERSION in applied else {PGMQ_VERSION: "pgmq"}
     return pending | {m.version: m.name for m in migrations if m.version not in applied}
-
-
-def _pgmq_is_pending(pending: Mapping[int, str]) -> bool:
-    return PGMQ_VERSION in pending
 
 
 def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migration]) -> None:

@@ -13,66 +13,37 @@ Exports are loaded on first use, so importing this package is fast.
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
-    from orderwright.application.business_rules import RuleOrder
-    from orderwright.application.custom_steps.definition import CustomStep, StepResult
-    from orderwright.application.custom_steps.step_order import StepLine, StepOrder
-    from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-    from orderwright.application.projections.projection import Projection, handles
-    from orderwright.application.projections.table import Table
-    from orderwright.application.projections.write_batch import Batch
-    from orderwright.application.submission import FieldError, Refusal
-    from orderwright.application.submission.input_types import OrderInput
-    from orderwright.domain.errors import (
-        BrokerUnavailable,
-        CommandRefused,
-        IntakeClosed,
-        Misconfigured,
-        NotFound,
-        OrderwrightError,
-        OutcomeUnknown,
-        PermissionDenied,
-        StoreUnavailable,
-        Transient,
-    )
-    from orderwright.entrypoints.client.async_client import AsyncClient
-    from orderwright.entrypoints.client.client import Client
-    from orderwright.entrypoints.client.order_command_client import OrderDesk
-    from orderwright.entrypoints.client.order_producer import OrderProducer
-    from orderwright.entrypoints.client.subscription import Subscription
-
-__all__ = [
-    "Accepted",
-    "AlreadyKnown",
-    "AsyncClient",
-    "Batch",
-    "BrokerUnavailable",
-    "Client",
-    "CommandRefused",
-    "CustomStep",
-    "FieldError",
-    "IntakeClosed",
-    "Misconfigured",
-    "NotFound",
-    "OrderDesk",
-    "OrderInput",
-    "OrderProducer",
-    "OrderwrightError",
-    "Outcome",
-    "OutcomeUnknown",
-    "PermissionDenied",
-    "Projection",
-    "Refusal",
-    "Refused",
-    "RuleOrder",
-    "StepLine",
-    "StepOrder",
-    "StepResult",
-    "StoreUnavailable",
-    "Subscription",
-    "Table",
-    "Transient",
-    "handles",
-]
+    from orderwright.application.business_rules import RuleOrder as RuleOrder
+    from orderwright.application.custom_steps.definition import CustomStep as CustomStep
+    from orderwright.application.custom_steps.definition import StepResult as StepResult
+    from orderwright.application.custom_steps.step_order import StepLine as StepLine
+    from orderwright.application.custom_steps.step_order import StepOrder as StepOrder
+    from orderwright.application.intake.accept import Accepted as Accepted
+    from orderwright.application.intake.accept import AlreadyKnown as AlreadyKnown
+    from orderwright.application.intake.accept import Outcome as Outcome
+    from orderwright.application.intake.accept import Refused as Refused
+    from orderwright.application.projections.projection import Projection as Projection
+    from orderwright.application.projections.projection import handles as handles
+    from orderwright.application.projections.table import Table as Table
+    from orderwright.application.projections.write_batch import Batch as Batch
+    from orderwright.application.submission import FieldError as FieldError
+    from orderwright.application.submission import Refusal as Refusal
+    from orderwright.application.submission.input_types import OrderInput as OrderInput
+    from orderwright.domain.errors import BrokerUnavailable as BrokerUnavailable
+    from orderwright.domain.errors import CommandRefused as CommandRefused
+    from orderwright.domain.errors import IntakeClosed as IntakeClosed
+    from orderwright.domain.errors import Misconfigured as Misconfigured
+    from orderwright.domain.errors import NotFound as NotFound
+    from orderwright.domain.errors import OrderwrightError as OrderwrightError
+    from orderwright.domain.errors import OutcomeUnknown as OutcomeUnknown
+    from orderwright.domain.errors import PermissionDenied as PermissionDenied
+    from orderwright.domain.errors import StoreUnavailable as StoreUnavailable
+    from orderwright.domain.errors import Transient as Transient
+    from orderwright.entrypoints.client.async_client import AsyncClient as AsyncClient
+    from orderwright.entrypoints.client.client import Client as Client
+    from orderwright.entrypoints.client.order_command_client import OrderDesk as OrderDesk
+    from orderwright.entrypoints.client.order_producer import OrderProducer as OrderProducer
+    from orderwright.entrypoints.client.subscription import Subscription as Subscription
 
 _EXPORTS_BY_MODULE = {
     "domain.errors": (
@@ -94,6 +65,9 @@ _EXPORTS_BY_MODULE = {
     "entrypoints.client.order_producer": ("OrderProducer",),
     "entrypoints.client.subscription": ("Subscription",),
 }
+_EXPORTS = sorted(name for names in _EXPORTS_BY_MODULE.values() for name in names)
+if not TYPE_CHECKING:  # type checkers cannot read a computed list, so they use the `as` imports
+    __all__ = list(_EXPORTS)
 
 
 def __getattr__(name: str) -> object:
@@ -107,4 +81,4 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})
+    return sorted({*globals(), *_EXPORTS})

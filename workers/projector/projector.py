@@ -11,10 +11,8 @@ lock) on each partition. A projector that has lost a partition's lease cannot wr
 """
 
 import time
-from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from queue import Empty, SimpleQueue
-from typing import Protocol
 
 import structlog
 
@@ -22,7 +20,7 @@ from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
-from orderwright.application.ports.leases import Grant
+from orderwright.application.ports.projector import AdvanceResult, Projections
 from orderwright.domain.errors import Transient
 
 log = structlog.get_logger()
@@ -31,59 +29,6 @@ PAUSE_S = 0.25
 # Under heavy load, a longer pause merges several changes to an order into one row update.
 HEAVY_LOAD_EVENTS, HEAVY_LOAD_PAUSE_S = 1000, 1.0
 HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
-
-
-class StoppedProjection(Protocol):
-    """A projection that failed, with the position of the event that stopped it."""
-
-    @property
-    def name(self) -> str: ...
-
-    @property
-    def position(self) -> int: ...
-
-    @property
-    def reason(self) -> str: ...
-
-
-class IterationResult(Protocol):
-    """The result of one projector iteration.
-
-    - `more`: more events can be applied immediately.
-    - `held_back`: more events will become readable soon.
-    - `lost`: the partitions whose leases were lost.
-    - `changed`: the set of partitions has changed.
-    """
-
-    @property
-    def events(self) -> int: ...
-
-    @property
-    def more(self) -> bool: ...
-
-    @property
-    def held_back(self) -> bool: ...
-
-    @property
-    def changed(self) -> bool: ...
-
-    @property
-    def stopped(self) -> Sequence[StoppedProjection]: ...
-
-    @property
-    def lost(self) -> Sequence[str]: ...
-
-
-class Projections(Protocol):
-    """A set of read models that advance one page of events at a time."""
-
-    def advance(self, held: Mapping[str, Grant] | None = None) -> IterationResult:
-        """Apply the next page to all projections, or only to the `held` ones, fenced by their leases.
-
-        Raises `Transient` if the store is unavailable. The call can then be retried.
-        """
-
-    def close(self) -> None: ...
 
 
 class Projector:
@@ -155,7 +100,7 @@ class Projector:
             log.error("projection.stopped", projection=stop.name, position=stop.position, reason=stop.reason)
         return self._next_pause_s(result)
 
-    def _next_pause_s(self, result: IterationResult) -> float:
+    def _next_pause_s(self, result: AdvanceResult) -> float:
         if result.more:
             return 0.0
         if result.events >= HEAVY_LOAD_EVENTS:

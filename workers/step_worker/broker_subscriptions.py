@@ -12,6 +12,7 @@ worker unsubscribes from a step's queue in two cases:
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from orderwright.application.ports.messaging import Consumer
 from orderwright.domain.process.core.jobs import Step
 
 
@@ -34,17 +35,6 @@ class UnfilteredWakeUps:
 
     def restrict_to(self, steps: frozenset[Step]) -> None:
         """Do nothing; wake-ups are not filtered."""
-
-
-class Consumer(Protocol):
-    """The subset of `application.ports.messaging.Consumer` used by this module."""
-
-    @property
-    def connected(self) -> bool: ...
-
-    def pause(self, queues: Iterable[str]) -> None: ...
-
-    def resume(self, queues: Iterable[str]) -> None: ...
 
 
 class WakeUpQueues:

@@ -5,8 +5,6 @@ The functions that compute rows from events are in `application.projections`. Th
 
 from orderwright.application.projections.query_interface import Difference as Difference
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS as READ_MODELS
-from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult as AdvanceResult
-from orderwright.infrastructure.postgres.projections.catch_up import Stopped as Stopped
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning as Partitioning
 from orderwright.infrastructure.postgres.projections.partitioning import partition as partition
 from orderwright.infrastructure.postgres.projections.projection_status import status as status

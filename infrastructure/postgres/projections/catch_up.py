@@ -6,12 +6,13 @@ and applies the batch to all of them.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import groupby
 from operator import attrgetter
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.partition_hashing import partition_of
+from orderwright.application.ports.projector import AdvanceResult, Stopped
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.streams import partition_key
 from orderwright.infrastructure.postgres.database import Connection
@@ -21,51 +22,15 @@ from orderwright.infrastructure.postgres.projections.checkpoints import Checkpoi
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Stopped:
-    """A projection or partition that is stopped at an event it cannot apply."""
-
-    name: str
-    position: int
-    reason: str
-
-
-@dataclass(slots=True)
-class AdvanceResult:
-    """The result of one `advance` call.
-
-    - `more`: another page is available.
-    - `held_back`: some events must wait for another transaction to commit.
-    - `changed`: the set of partitions changed.
-    - `lost`: checkpoints whose leases were lost.
-    - `at_barrier`: read models with a partition that is waiting for repartitioning.
-    """
-
-    events: int = 0
-    more: bool = False
-    held_back: bool = False
-    changed: bool = False
-    stopped: list[Stopped] = field(default_factory=list)
-    lost: list[str] = field(default_factory=list)
-    at_barrier: list[str] = field(default_factory=list)
-
-
+@dataclass(frozen=True, slots=True)
 class CatchUp:
     """One catch-up iteration for one read model, inside the caller's transaction."""
 
-    def __init__(
-        self,
-        connection: Connection,
-        model: Projection,
-        pages: EventPageReader,
-        failed_at: MutableMapping[str, int],
-        result: AdvanceResult,
-    ) -> None:
-        self._connection = connection
-        self._model = model
-        self._pages = pages
-        self._failed_at = failed_at
-        self._result = result
+    connection: Connection
+    model: Projection
+    pages: EventPageReader
+    failed_at: MutableMapping[str, int]
+    result: AdvanceResult
 
     def run(self, names: list[str], mark: int) -> Mapping[str, int]:
         """Advance the named checkpoints. Return the new position of each one that could be locked."""
@@ -74,11 +39,11 @@ class CatchUp:
         runnable = [
             checkpoint
             for checkpoint in locked
-            if checkpoint.stopped_at is None or self._failed_at.get(checkpoint.name) != checkpoint.stopped_at
+            if checkpoint.stopped_at is None or self.failed_at.get(checkpoint.name) != checkpoint.stopped_at
         ]
-        if runnable and (reason := versions.mismatch(self._model, runnable[0].live_version)):
+        if runnable and (reason := versions.mismatch(self.model, runnable[0].live_version)):
             for checkpoint in runnable:
-                if checkpoint.position < mark or not self._model.built_in:
+                if checkpoint.position < mark or not self.model.built_in:
                     self._record_stop(checkpoint.name, checkpoint.position + 1, reason)
             return reached
         self._resume_idle(runnable, mark)
@@ -96,30 +61,30 @@ class CatchUp:
         if any(
             checkpoint.barrier is not None and reached[checkpoint.name] >= checkpoint.barrier for checkpoint in runnable
         ):
-            self._result.at_barrier.append(self._model.name)
+            self.result.at_barrier.append(self.model.name)
         return reached
 
     def _resume_idle(self, runnable: list[Checkpoint], mark: int) -> None:
         """Clear a custom projection's resolved version mismatch when there is no event to apply."""
         for checkpoint in runnable:
-            if checkpoint.stopped_at is not None and checkpoint.position >= mark and not self._model.built_in:
-                checkpoints.move(self._connection, [checkpoint.name], checkpoint.position)
+            if checkpoint.stopped_at is not None and checkpoint.position >= mark and not self.model.built_in:
+                checkpoints.move(self.connection, [checkpoint.name], checkpoint.position)
 
     def _lock(self, names: list[str]) -> list[Checkpoint]:
-        acquired = checkpoints.try_lock(self._connection, self._model.name, names)
-        locked = checkpoints.read(self._connection, acquired) if acquired else []
-        self._result.changed |= len(locked) < len(acquired)
+        acquired = checkpoints.try_lock(self.connection, self.model.name, names)
+        locked = checkpoints.read(self.connection, acquired) if acquired else []
+        self.result.changed |= len(locked) < len(acquired)
         return locked
 
     def _apply_page(self, group: list[Checkpoint], after: int, up_to: int) -> dict[str, int]:
-        page = self._pages.read(self._connection, after=after, up_to=up_to, only=_partition_filter(group))
-        stop = apply(self._connection, self._model, page.events)
+        page = self.pages.read(self.connection, after=after, up_to=up_to, only=_partition_filter(group))
+        stop = apply(self.connection, self.model, page.events)
         reach("before_checkpoint")
         if stop is not None:
             return self._halt(group, stop)
-        checkpoints.move(self._connection, [checkpoint.name for checkpoint in group], page.last)
-        self._result.events = max(self._result.events, len(page.events))
-        self._result.more |= page.full
+        checkpoints.move(self.connection, [checkpoint.name for checkpoint in group], page.last)
+        self.result.events = max(self.result.events, len(page.events))
+        self.result.more |= page.full
         return {checkpoint.name: page.last for checkpoint in group}
 
     def _halt(self, group: list[Checkpoint], stop: Stop) -> dict[str, int]:
@@ -129,15 +94,15 @@ class CatchUp:
             checkpoint.name for checkpoint in group if checkpoint.partition == number or checkpoint.partitions == 1
         ]
         if others := [checkpoint.name for checkpoint in group if checkpoint.name != halted]:
-            checkpoints.move(self._connection, others, stop.position - 1)
-            self._result.more = True
+            checkpoints.move(self.connection, others, stop.position - 1)
+            self.result.more = True
         self._record_stop(halted, stop.position, stop.reason, stop.traceback)
         return {checkpoint.name: stop.position - 1 for checkpoint in group}
 
     def _record_stop(self, name: str, position: int, reason: str, traceback: str = "") -> None:
-        checkpoints.stop(self._connection, name, position, reason, traceback)
-        self._failed_at[name] = position
-        self._result.stopped.append(Stopped(name=name, position=position, reason=reason))
+        checkpoints.stop(self.connection, name, position, reason, traceback)
+        self.failed_at[name] = position
+        self.result.stopped.append(Stopped(name=name, position=position, reason=reason))
 
 
 def _sort_key(checkpoint: Checkpoint) -> tuple[int, int]:

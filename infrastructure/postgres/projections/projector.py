@@ -10,12 +10,13 @@ from typing import Any
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.ports.projector import AdvanceResult
 from orderwright.application.projections.projection import Projection
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
-from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, CatchUp
+from orderwright.infrastructure.postgres.projections.catch_up import CatchUp
 from orderwright.infrastructure.postgres.projections.event_pages import page_readers
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load

@@ -163,7 +163,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "application/breakers/shared_breakers.py",
             "            self._sync_with_store()\n",
-            "            self._sync_with_store() if self._time[0] == NEVER else None\n",
+            "            self._sync_with_store() if self._time[0] == model.NEVER else None\n",
         ),
         Edit(
             "application/breakers/shared_breakers.py",

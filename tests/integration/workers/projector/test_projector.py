@@ -15,10 +15,11 @@ from orderwright.application.leases.balancer import PartitionBalancer
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import MAX_SLEEP_S
 from orderwright.application.ports.leases import Grant
+from orderwright.application.ports.projector import AdvanceResult, Stopped
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
-from orderwright.infrastructure.postgres.projections import AdvanceResult, PostgresProjector, Stopped, status, verify
+from orderwright.infrastructure.postgres.projections import PostgresProjector, status, verify
 from orderwright.workers.projector import projector as module
 from orderwright.workers.projector.projector import PAUSE_S, Projector
 from tests.kit.event_histories import generate_history, store_events

@@ -12,11 +12,12 @@ from datetime import timedelta
 import psycopg
 import pytest
 
+from orderwright.application.ports.projector import Stopped
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.query_interface import OrderFilter
 from orderwright.infrastructure.postgres.leases import PostgresLeases
-from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
+from orderwright.infrastructure.postgres.projections import PostgresProjector, status, verify
 from orderwright.infrastructure.postgres.projections.builtin_projections import OrderSummaries, StockLevels
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore

@@ -4,8 +4,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from orderwright.infrastructure import tls_warning
+from orderwright.infrastructure.etcd.client import connect
 from orderwright.infrastructure.etcd.connection_settings import build_config
-from orderwright.infrastructure.etcd.factory import connect
 
 
 @pytest.mark.parametrize(
