@@ -62,7 +62,7 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
     finish_edit(shop)
     page = admin.get("/order/1").text
     assert "tok_second" not in str([logs, done.headers, ParsedPage(preview.text).forms[-1][0], page])
-    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 captured €3.66"):
+    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 charged €3.66"):
         assert text in words(ParsedPage(page).text)
 
 
