@@ -31,6 +31,7 @@ MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
+OTHER_PARAMETERS = ("id_prefix", "sku", "customer", "number", "revenue", "backordered", "stuck", "from", "to", "reveal")
 TABS: Mapping[str, Mapping[str, str]] = {
     "All": {},
     "To ship": {"stage": "labelled"},
@@ -57,22 +58,9 @@ def index(context: RequestContext) -> Page:
         errors = field_errors(error)
     if revealed:
         context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
-    names = (
-        *FILTERS,
-        "id_prefix",
-        "sku",
-        "customer",
-        "number",
-        "revenue",
-        "backordered",
-        "stuck",
-        "from",
-        "to",
-        "reveal",
-    )
     number = context.query_param("number")
-    params = {name: value for name in names if (value := context.query_param(name))}
-    tab = next(title for title, own in reversed(list(TABS.items())) if own.items() <= params.items())
+    params = {name: value for name in (*FILTERS, *OTHER_PARAMETERS) if (value := context.query_param(name))}
+    tab = next((title for title, own in TABS.items() if own and own.items() <= params.items()), "All")
     data = {
         "orders": orders,
         "params": params,
