@@ -74,8 +74,7 @@ class PostgresPersonKeys:
         self._execute("add_emails", {"owners": list(emails), "emails": list(emails.values())})
 
     def by_email(self, email: bytes) -> list[str]:
-        with self._connection() as connection:
-            return [owner for (owner,) in connection.execute(_SQL["by_email"], {"email": email}).fetchall()]
+        return self._search("by_email", {"email": email})
 
     def add_names(self, hashes: Mapping[str, Collection[int]]) -> None:
         arguments = {"owners": Texts(hashes), "hashes": Texts(map(_array_literal, hashes.values()))}
@@ -84,8 +83,7 @@ class PostgresPersonKeys:
 
     def by_name(self, either: Collection[int], other: Collection[int], limit: int) -> list[str]:
         arguments = {"either": _array_literal(either), "other": _array_literal(other), "limit": limit}
-        with self._connection() as connection:
-            return [owner for (owner,) in connection.execute(_SQL["by_name"], arguments, prepare=False)]
+        return self._search("by_name", arguments)
 
     # Customer erasure and master key rotation
 
@@ -138,6 +136,12 @@ class PostgresPersonKeys:
                 yield connection
         except InsufficientPrivilege:
             raise KeyAccessDenied from None
+
+    def _search(self, name: str, arguments: Mapping[str, Any]) -> list[str]:
+        """Return owners from a GIN index. It supports only bitmap scans, which our sessions otherwise disable."""
+        with self._connection() as connection, connection.transaction():
+            connection.execute("SET LOCAL enable_bitmapscan = on")
+            return [owner for (owner,) in connection.execute(_SQL[name], arguments, prepare=False)]
 
     def _execute(self, name: str, arguments: Mapping[str, Any]) -> int:
         with self._connection() as connection:

@@ -1,10 +1,14 @@
 """The index of customers' names through upgrades, erasures, restores and key rotation."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import psycopg
 
 from orderwright import commands
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
+from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
 from tests.kit.orders import BERLIN
 from tests.kit.postgres.projections import catch_up
@@ -80,10 +84,17 @@ def test_a_customer_with_very_many_recipients_stops_growing(site):
     assert (site.sql(ENTRIES), len(site.named("third"))) == ([(1000,)], 1)
 
 
-def test_a_rare_name_is_found_behind_many_newer_customers(site):
-    site.submit(site.order("A", "Rare"))
+def test_searches_use_their_indexes_to_find_a_customer_behind_many_newer_ones(site):
+    site.submit(site.order("A", "Rare", email="rare@example.org"))
     site.sql(
-        "INSERT INTO person_keys (owner, wrapped, master, name_hashes) "
-        "SELECT n, '', '', '{1}' FROM generate_series(1, 5000) AS n"
+        "INSERT INTO person_keys (owner, wrapped, master, emails, name_hashes) "
+        "SELECT n, '', '', ARRAY[int4send(n)], ARRAY[n] FROM generate_series(1, 5000) AS n"
     )
-    assert len(site.named("rare")) == 1
+    site.sql("SELECT gin_clean_pending_list('person_keys_by_email'), gin_clean_pending_list('person_keys_by_name')")
+    site.sql("ANALYZE person_keys")
+    with site.runtime() as runtime, runtime.storage.store().transaction() as transaction:
+        connection = transaction.connection
+        keys = EnvelopeKeyStore(PostgresPersonKeys(lambda: nullcontext(connection)), MasterKeys([]))
+        assert keys.owners_by_name("rare", 2) == keys.owners_by_email("rare@example.org") != []
+        for index in ("person_keys_by_name", "person_keys_by_email"):
+            assert connection.execute("SELECT pg_stat_get_xact_numscans(%s::regclass)", [index]).fetchone() == (1,)
