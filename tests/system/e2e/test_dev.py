@@ -6,7 +6,7 @@ import re
 import signal
 import sys
 from pathlib import Path
-from urllib.request import urlopen
+from urllib.request import HTTPCookieProcessor, build_opener, urlopen
 
 import pytest
 
@@ -58,6 +58,10 @@ def test_dev_suggests_working_commands_and_supervises_its_children(standalone, t
         assert {"stock", "submit", "orders", "tokens"} <= {name for _, name in suggested}
         for line, _ in suggested:
             assert (result := shell.call(line)).code == 0, f"{line}: {result.err}"
+        browser = build_opener(HTTPCookieProcessor())
+        browser.open(re.findall(r"dashboard URL: (\S+)", dev.log.read_text())[0]).close()
+        with browser.open(f"http://127.0.0.1:{port}/order/SAMPLE-1") as reply:
+            assert b"<address>" in reply.read()
         order_file(tmp_path / "o.jsonl", 5)
         standalone.call("stock", "receive", "LEEDS", "TEA", "10", "--delivery", "D-1", *data_dir)
         await_that(lambda: roles(dev.process.pid).keys() == {"simulator", "run", "worker"})
