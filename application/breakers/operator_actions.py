@@ -1,7 +1,7 @@
 """Operator actions on circuit breakers: show their status and history, or force them open or closed."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import KW_ONLY, dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
 
@@ -34,6 +34,7 @@ class BreakerView:
     release_rate: float | None
 
 
+@dataclass(frozen=True)
 class BreakerControl:
     """Inspect and override circuit breakers. Every method may raise `StoreUnavailable`.
 
@@ -41,28 +42,20 @@ class BreakerControl:
     forced, because its jobs can outlast the setting.
     """
 
-    def __init__(
-        self,
-        store: BreakerStore,
-        limits: Limits,
-        *,
-        process: str,
-        exclude_outage_time: ExcludeOutageTime = no_outage_credit,
-        named: Iterable[str] = (),
-    ) -> None:
-        self._named = named
-        self._store = store
-        self._limits = limits
-        self._process = process
-        self._exclude_outage_time = exclude_outage_time
+    store: BreakerStore
+    limits: Limits
+    _: KW_ONLY
+    process: str
+    exclude_outage_time: ExcludeOutageTime = no_outage_credit
+    named: Iterable[str] = ()
 
     @cached_property
     def _names(self) -> set[str]:
-        return {*BUILT_IN_DEPENDENCIES, *self._named}
+        return {*BUILT_IN_DEPENDENCIES, *self.named}
 
     def view(self, names: Iterable[str] | None = None) -> list[BreakerView]:
         """Return the status of the named breakers (all by default), including those that have never opened."""
-        now, breakers = self._store.read()
+        now, breakers = self.store.read()
         if names is None:
             names = sorted(self._names | {name for name, row in breakers.items() if row.forced or row.is_limited()})
         return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
@@ -70,8 +63,8 @@ class BreakerControl:
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
         """Return the recorded state transitions, newest first."""
         if dependency:
-            self._validate(dependency, self._store.read()[1])
-        return self._store.transitions(dependency or None, limit)
+            self._validate(dependency, self.store.read()[1])
+        return self.store.transitions(dependency or None, limit)
 
     def force(
         self, dependency: str, to: State | None, *, duration: timedelta | None, who: str, why: str
@@ -81,17 +74,17 @@ class BreakerControl:
         Return the resulting transitions. Raises `CommandRefused` for an unknown service.
         """
         for _ in range(MAX_CAS_ATTEMPTS):
-            now, breakers = self._store.read()
+            now, breakers = self.store.read()
             self._validate(dependency, breakers)
             before = breakers.get(dependency, Breaker(dependency=dependency))
             until = now + duration if duration else None
-            rate = self._store.normal_rate(dependency, slot_s=SLOT_S)
+            rate = self.store.normal_rate(dependency, slot_s=SLOT_S)
             event = Force(to=to, until=until, who=who, why=why, normal_rate=rate)
-            after, outputs = apply(before, event, now, self._limits)
+            after, outputs = apply(before, event, now, self.limits)
             changes = tuple(output for output in outputs if isinstance(output, Changed))
-            if after == before or self._store.compare_and_set(after, changes, process=self._process):
+            if after == before or self.store.compare_and_set(after, changes, process=self.process):
                 if after.state is State.CLOSED and before.state is not State.CLOSED:
-                    self._exclude_outage_time(jobs_calling(dependency), before.troubled_since, now)
+                    self.exclude_outage_time(jobs_calling(dependency), before.troubled_since, now)
                 return changes
         raise StoreUnavailable(
             f"cannot update the {dependency} circuit breaker: too many concurrent changes; try again"
@@ -109,11 +102,11 @@ class BreakerControl:
             forced_until=breaker.forced_until,
             failure_rate=breaker.failure_rate if limited else None,
             permits_out=sum(permit.expires_at > now for permit in breaker.permits),
-            waiting=self._store.count_waiting(jobs_calling(breaker.dependency), MAX_BACKLOG_COUNT),
+            waiting=self.store.count_waiting(jobs_calling(breaker.dependency), MAX_BACKLOG_COUNT),
             next_probe=breaker.next_probe(),
             held_until=breaker.hold_until if breaker.is_paused(now) else None,
-            normal_rate=self._store.normal_rate(breaker.dependency, slot_s=SLOT_S),
-            release_rate=breaker.rate(now, self._limits) if breaker.state is State.RECOVERING else None,
+            normal_rate=self.store.normal_rate(breaker.dependency, slot_s=SLOT_S),
+            release_rate=breaker.rate(now, self.limits) if breaker.state is State.RECOVERING else None,
         )
 
     def _validate(self, dependency: str, stored: Mapping[str, Breaker]) -> None:

@@ -10,16 +10,6 @@ from typing import Protocol
 from orderwright.domain.process.core.jobs import Job
 
 
-class Gate(Protocol):
-    """Hooks that run before and after every call to an external service."""
-
-    def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
-        """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
-
-    def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
-        """Record the result of an admitted call."""
-
-
 class Grants(Protocol):
     """Limits on how many jobs all workers together may claim.
 
@@ -36,8 +26,14 @@ class Grants(Protocol):
         """Return grants for which no job was found."""
 
 
-class Breakers(Gate, Grants, Protocol):
+class Breakers(Grants, Protocol):
     """One process's view of the circuit breakers of all external services."""
+
+    def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
+        """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
+
+    def report(self, dependency: str, job: Job, error: Exception | None, elapsed_s: float, /) -> None:
+        """Record the result of an admitted call."""
 
     def refresh(self) -> None:
         """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""

@@ -14,7 +14,7 @@ class Check:
     """A conformance check. `run` returns on success and raises `CheckFailed` or an adapter error on failure."""
 
     description: str
-    run: Callable[[CheckRunner], None]
+    run: Callable[[CheckRunner], object]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -61,10 +61,6 @@ def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int)
     )
 
 
-def _check_authorization(runner: CheckRunner) -> None:
-    _authorize(runner)
-
-
 def _check_amount_and_expiry(runner: CheckRunner) -> None:
     authorization = _authorize(runner, 1234)
     if authorization.amount != runner.money(1234):
@@ -188,7 +184,7 @@ def _check_invalid_references(runner: CheckRunner) -> None:
 
 
 PAYMENT = (
-    Check("A payment can be authorized", _check_authorization),
+    Check("A payment can be authorized", _authorize),
     Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
     idempotency_check("Authorizations are idempotent", _authorize_request),
     Check("A declined payment is a regular response and is returned again on retry", _check_decline),

@@ -37,10 +37,6 @@ def _cancel_request(runner: CheckRunner, reference: str) -> outside.StandDownPic
     return outside.StandDownPick(key=f"{runner.new_order_id()}+1:stand-down:1", reference=reference)
 
 
-def _check_pick(runner: CheckRunner) -> None:
-    _create_pick(runner)
-
-
 def _check_key_reuse(runner: CheckRunner) -> None:
     request = _pick_request(runner)
     runner.expect(request, outside.PickAccepted)
@@ -70,7 +66,7 @@ def _check_unknown_pick(runner: CheckRunner) -> None:
 
 
 WAREHOUSE = (
-    Check("A pick request is accepted", _check_pick),
+    Check("A pick request is accepted", _create_pick),
     idempotency_check("Pick requests are idempotent", _pick_request),
     Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
     status_lookup_check(_pick_request),

@@ -42,7 +42,7 @@ def alerts(
 
 def _print_summary(cli: Cli) -> int:
     from orderwright.entrypoints.bootstrap.doctor import health_scanner
-    from orderwright.workers.alerts.daily_summary import render_daily_summary
+    from orderwright.workers.alerts.email_rendering import render_daily_summary
 
     with cli.runtime() as runtime:
         summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())

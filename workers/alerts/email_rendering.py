@@ -4,13 +4,14 @@ Each email has a short subject line. The body lists each problem and the command
 """
 
 from collections.abc import Mapping, Sequence
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from textwrap import shorten
 
 from orderwright.application.doctor.findings import check_title
-from orderwright.application.ports.alerts import DailyStats
+from orderwright.application.ports.alerts import AlertChannel, DailyStats
 from orderwright.application.queries.display_formatting import format_money
-from orderwright.workers.alerts.throttling import AlertEmail, AlertState, TrackedAlert
+from orderwright.workers.alerts.scanner import ScanResult
+from orderwright.workers.alerts.throttling import DAY, AlertEmail, AlertState, TrackedAlert, record_scan
 
 MAX_SUBJECT_NAMES_LENGTH = 40
 """Keeps the subject header on one line and readable on a phone."""
@@ -26,6 +27,16 @@ def render_email(email: AlertEmail, state: AlertState, stats: DailyStats | None,
     if email.period and stats:
         parts = [*(parts if any(parts) else [["No action is needed."]]), _summary_lines(stats, email.period, now)]
     return _subject(email), "\n\n".join("\n".join(part) for part in parts if part) + "\n"
+
+
+def render_daily_summary(channel: AlertChannel, scan: ScanResult) -> tuple[str, bool]:
+    """Return the summary of the last 24 hours and whether any alert is active. Does not change the alert state."""
+    now = datetime.now(UTC)
+    state = record_scan(AlertState(), scan.alerts, now)
+    period = now - DAY, now
+    email = AlertEmail(new=[], ongoing=list(scan.alerts), resolved=[], period=period)
+    subject, text = render_email(email, state, channel.daily_stats(*period) if scan.complete else None, now)
+    return f"{subject}\n\n{text}", bool(scan.alerts)
 
 
 def _subject(email: AlertEmail) -> str:

@@ -17,7 +17,7 @@ from orderwright.domain.bundles import BundleLine, Recipe
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.fulfillment import Create, FulfillmentCreated, Sender
 from orderwright.domain.order import Assignment, Backorder, ShippingPolicy
-from orderwright.domain.values import Units, by_line, subtract_units
+from orderwright.domain.values import Units, by_line, by_sku, subtract_units
 
 MAX_COMBINATION_CANDIDATES = 12  # warehouses; gives 286 combinations of two or three
 
@@ -145,14 +145,7 @@ def shippable_units(
     if bundles and warehouses:
         missing = plan(demand, available, warehouses, ShippingPolicy.CANCEL_REMAINDER, bundles=bundles).missing
         return by_line(subtract_units(demand, missing)).total()
-    return _shippable_units(warehouses, _by_sku(demand), available)
-
-
-def _by_sku(demand: Sequence[Units]) -> Counter[str]:
-    required = Counter[str]()
-    for units in demand:
-        required[units.sku] += units.quantity
-    return required
+    return _shippable_units(warehouses, by_sku(demand), available)
 
 
 def _backorders(demand: Sequence[Units], warehouse: str, missing: Sequence[Units]) -> tuple[Backorder, ...]:
@@ -189,7 +182,7 @@ def _smaller_combination(
     parcels: int, demand: Sequence[Units], stock: Mapping[tuple[str, str], int], warehouses: Sequence[Warehouse]
 ) -> Sequence[Warehouse]:
     """Return two or three warehouses that ship the maximum number of units in fewer parcels, if there are any."""
-    required = _by_sku(demand)
+    required = by_sku(demand)
     stocked = [warehouse for warehouse in warehouses if any(stock.get((warehouse.id, sku), 0) > 0 for sku in required)]
     maximum = _shippable_units(stocked, required, stock)
     for size in range(2, min(parcels, 4)):

@@ -4,8 +4,9 @@ import time
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import Product, StockResult
@@ -20,7 +21,6 @@ from orderwright.infrastructure.shops.woocommerce.client import (
     error_code,
 )
 
-T = TypeVar("T")
 Kind = Literal["physical", "virtual", "unidentified"]
 """`unidentified` is a variation that was deleted or has no SKU. WooCommerce then reports the parent's SKU."""
 
@@ -63,7 +63,7 @@ class Catalog:
             self._options = {}
             self._expires = time.monotonic() + _CACHE_S
         kinds = {key: self._kinds[key] for key in keys if key in self._kinds}
-        for batch in _batches(sorted(keys - kinds.keys()), PAGE_SIZE):
+        for batch in batches(sorted(keys - kinds.keys()), PAGE_SIZE):
             found: dict[int, Resource] = {}
             for status in ("any", "trash"):
                 if ids := {key.product for key in batch} - {0, *found}:
@@ -112,7 +112,7 @@ class Catalog:
             else:
                 results[index] = Poison("the shop does not count this product separately; turn on its Manage stock")
         for path, entries in by_path.items():
-            for batch in _batches(entries, _STOCK_BATCH):
+            for batch in batches(entries, _STOCK_BATCH):
                 try:
                     current = self._find(path, [product for _, product in batch])
                     writes = {
@@ -203,7 +203,3 @@ def _is_variable(item: Resource) -> bool:
 
 def _join(ids: Iterable[int]) -> str:
     return ",".join(map(str, ids))
-
-
-def _batches(items: Sequence[T], size: int) -> Iterator[Sequence[T]]:
-    return (items[start : start + size] for start in range(0, len(items), size))

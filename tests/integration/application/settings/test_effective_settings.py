@@ -31,7 +31,7 @@ def test_commands_and_breaker_control_use_the_latest_revision(runtime: Runtime, 
     with closing(PostgresSettings(database)) as store:
         put(store, {"breaker_open_s": 7.0})
     assert open_s(runtime) == 7.0
-    assert runtime.breakers.control()._limits.open_s == 7.0
+    assert runtime.breakers.control().limits.open_s == 7.0
     assert runtime.live_settings.cache().load() is None, "a read-only command does not write the cache"
 
 
