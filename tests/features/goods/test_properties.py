@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.stock_command import StockPlan
 from orderwright.application.engine import promise_reader
-from orderwright.application.shipping import batch_shipping
+from orderwright.application.shipping import batch_shipping, packing
 from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain import stock_count
@@ -136,6 +136,12 @@ def ignore_cancellations(view, edit):
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
     monkeypatch.setattr(owner, name, bug)
     assert is_found(expected, seed)
+
+
+@pytest.mark.night
+def test_the_model_finds_an_answer_that_counts_for_other_contents(monkeypatch):
+    monkeypatch.setattr(packing, "_question_revision", lambda *_: "any")
+    assert is_found("batch", 51, ACTIONS)
 
 
 @pytest.mark.night

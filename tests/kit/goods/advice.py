@@ -89,6 +89,8 @@ class Desk(Facts):
             is_wrong = model.parcel(box).stood_down or box.goods != by_sku(model.parcel(box).units)
             if is_wrong or action.name is ActionName.UNPACK_PARCEL:
                 model.empty(box)
+            else:  # the clerk has found the right goods, whichever lines they were picked for
+                box.units = model.parcel(box).units
 
     def _lacking(self, order_id, number, lines):
         """Return the part of these lines that is recorded as shipped in a parcel, but was not in its box or claimed."""

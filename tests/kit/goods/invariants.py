@@ -60,16 +60,19 @@ def of_price_change(before, after):
     """A new price must keep the parcels, and raise no question about them.
 
     The edit repeats a custom step that waits. If the step now finishes, the order may allocate more units, and
-    staff must then check the parcels that get them.
+    staff must then check the parcels that get them. It may also buy the label for an earlier change of address.
     """
     had = _allocated(before)
     has = _allocated(after)
     has_resumed = blocks(before, "allocate") and not blocks(after, "allocate")
     if had - has or (has - had and not has_resumed):
         yield f"edit: {after.order_id} had {dict(had)}, and now has {dict(has)}"
-    extended = {number for number, _, _ in has - had}
+    explained = {number for number, _, _ in has - had}
+    explained |= {
+        n for n, parcel in before.fulfillments.items() if parcel.packed and parcel.address != before.order.address
+    }
     items = [
-        item for item in _goods_items(after) + _packer_checks(after) if int(item.key.split("-")[1]) not in extended
+        item for item in _goods_items(after) + _packer_checks(after) if int(item.key.split("-")[1]) not in explained
     ]
     if len(items) > len(_goods_items(before) + _packer_checks(before)):
         yield f"edit: a new price of {after.order_id} led to {items}"
