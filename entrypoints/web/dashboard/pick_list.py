@@ -9,6 +9,7 @@ from orderwright.application.shipping.pick_list import PickListEntry
 from orderwright.application.shipping.pick_list_pages import SORT_KEYS, PickListFilter, PickListPage
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import Service
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 
@@ -39,6 +40,7 @@ def index(context: RequestContext) -> Page:
         "ready": [parcel_row(entry) for entry in ready],
         "totals": sorted(totals.items()),
         "names": runtime.queries.products.names(skus),
+        "product_names": product_names(context, (parcel.entry.change for parcel in page.parcels)),
         "params": params,
         "filters": {name: value for name, value in params.items() if name not in {"sort", "page"}},
         "choices": _CHOICES,

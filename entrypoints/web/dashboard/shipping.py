@@ -44,6 +44,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
         "state": state,
         "parcel": pick_list.parcel_row(entry),
         "packing": packing(state),
+        "product_names": product_names(context, [entry.change]),
         "shows_texts": pick_list.shows_texts(context),
         "warning": reason_not_to_ship(view, number),
     }

@@ -59,8 +59,11 @@ def outcome(shop, order_id):
     return max(view.fulfillments.items())[1].has_left(), [item.kind for item in order_items(view)]
 
 
-def test_the_single_form_asks_and_only_the_current_answer_counts(shop, admin):
+def test_the_single_form_asks_and_only_the_current_answer_counts(shop, admin, database):
     place_and_reduce(shop, "o1")
+    catch_up(database)
+    for path in ("/warehouse", "/warehouse/parcel/1/o1"):
+        assert f"Changed. If it is packed, take out 1 {TIMES} {NAME} (cup)" in text(admin.get(path))
     form = admin.review("/warehouse/parcel/1/o1", "/shipped/1/o1")
     assert f"If it was already packed, take out 1 {TIMES} {NAME} (cup)" in text(form)
     review = admin.confirm(form, **dict(choices(form)))
