@@ -24,6 +24,12 @@ def is_code(text: str) -> bool:
     return _CODE.fullmatch(text) is not None
 
 
+def code_in_words(error: str) -> str:
+    """Spell a service's code, such as `RATE.NOT_FOUND`, as words for staff. Any encrypted text after it is omitted."""
+    error = error.removesuffix(f": {PLACEHOLDER}").removesuffix(f"; {PLACEHOLDER}")
+    return re.sub("[._]", " ", error).lower() if is_code(error) else error
+
+
 def quote(text: str) -> str:
     """Mark `text` as written by a service. Put it last in the message, because what follows is encrypted too."""
     return f"{_OPEN}{text}{_CLOSE}" if text else text

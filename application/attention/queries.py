@@ -189,7 +189,7 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
         actions = (Action(ActionName.COUNT_STOCK, warehouse=warehouse, sku=sku),)
     elif kind is Kind.SHOP_SYNC:
         advice = (
-            "Fix the cause; the connector then tries again. If you ship the order by hand, first complete it in the "
+            "Fix the cause; Orderwright then tries again. If you ship the order by hand, first complete it in the "
             "shop, so that it does not ship twice, and deduct its stock."
         )
         actions = (Action(ActionName.SYNC_SHOP, service=row.subject),)

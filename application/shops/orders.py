@@ -204,8 +204,8 @@ class ShopOrders:
         if placed.shop == order.exported.shop and not is_other:
             return self.update(replace(row, order_id=placed.order_id), order)
         problem = (
-            "has the ID of an order that came from elsewhere. If they are different orders, set the shop's id_prefix; "
-            "otherwise complete it in the shop by hand"
+            "has the ID of an order that came from elsewhere. If they are different orders, give the shop an ID prefix in "
+            "the settings; otherwise complete it in the shop by hand"
         )
         return self._not_imported(row, order, problem=problem if order.status == "open" else "", why="its ID is in use")
 
@@ -225,7 +225,6 @@ class ShopOrders:
         if order.created_at < cursor.start and order.status not in _FINAL:
             is_recent = order.status == "open" and order.updated_at >= cursor.connected_at
             problem = "is open, but older than the start date. Ship it by hand, or have an administrator import it"
-            problem += " (`shops sync --since`)"
             return self._not_imported(row, order, problem=problem if is_recent else "", why="older than the start date")
         if order.status != "open" and not is_missed:
             problem = f"is {order.reason}" if order.needs_attention else ""

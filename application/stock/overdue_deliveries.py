@@ -5,6 +5,7 @@ from datetime import date, datetime, timedelta, tzinfo
 
 from orderwright.application.projections.query_interface import AttentionRow, DeliveryRow, OverdueRow, ReadModels
 from orderwright.application.time_input import start_of_day
+from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Kind
 
@@ -42,13 +43,14 @@ class OverdueDeliveries:
             cancellations = [ActionName.CANCEL_LOST_TRANSFER, ActionName.CANCEL_RETURNED_TRANSFER]
         names = (ActionName.SHOW_DELIVERY, ActionName.RECEIVE_DELIVERY, ActionName.MOVE_DELIVERY, *cancellations)
         actions = tuple(Action(name, delivery=row.delivery) for name in names)
+        goods = f"{format_count(row.units, 'unit')} of {format_count(row.skus, 'product')}"
         return AttentionRow(
             kind=Kind.OVERDUE_DELIVERY,
             order_id="",
             key=f"delivery-{row.delivery}",
             since=since,
-            problem=f"{'Transfer' if row.is_transfer else 'Delivery'} {row.delivery} {cause}, and {row.units} unit(s) "
-            f"of {row.skus} SKU(s) have not arrived at {', '.join(row.warehouses)}",
+            problem=f"{'Transfer' if row.is_transfer else 'Delivery'} {row.delivery} {cause}, and {goods} did not "
+            f"arrive at {', '.join(row.warehouses)}",
             action="Receive it, move its date, or cancel it. If a count already included its units, cancel "
             f"it{' as lost' if row.is_transfer else ''}.",
             command=actions[0].command,

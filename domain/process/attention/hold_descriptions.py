@@ -11,6 +11,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
+from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
@@ -20,10 +21,15 @@ from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
+from orderwright.domain.process.shops.changes import conflict_hold_label
 
 
 def hold_label(hold: Hold) -> str:
-    """Return the hold's reason in words, after its name if it has one."""
+    """Return the hold's reason in words, after its name if staff or a business rule gave it one."""
+    if hold.name in {STATUS_HOLD, *fraud_alerts.HOLD_NAMES.values()}:
+        return hold.name.replace("-", " ")
+    if hold.reason is HoldReason.SHOP_CHANGE and hold.name.startswith("shop-"):
+        return conflict_hold_label(hold.name)
     reason = hold.reason.replace("_", " ").lower()
     return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
 
@@ -45,8 +51,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
         if code == "payment_of_another_order":
             return "its payment belongs to another order"
         if code in UNVERIFIED:
-            return f"the customer may have paid, but the payment cannot be verified ({code})"
-        return f"the payment was declined ({code})"
+            return f"the customer may have paid, but the payment cannot be verified ({code_in_words(code)})"
+        return f"the payment was declined ({code_in_words(code)})"
     if reason is HoldReason.PAYMENT_REVIEW and view.returns.link:
         return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
     if reason is HoldReason.PAYMENT_REVIEW:
@@ -130,7 +136,7 @@ def _lack_of_warehouse(view: OrderView) -> str:
         for warehouse, sku in dict.fromkeys(view.order.excluded)
     ]
     if not causes:
-        return "the order has a SKU that no warehouse may supply for it (`skus`)"
+        return "the order has a SKU that no warehouse may supply for it"
     return f"{', '.join(causes)}, and no other warehouse has the goods"
 
 
@@ -186,7 +192,7 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):
-        advice = "A parcel's last request has no result. Wait for it or resolve its dead letter before you continue."
+        advice = "A parcel's last request has no result. Wait for it or resolve its failed step before you continue."
         return advice, (Action(ActionName.SHOW_ORDER, view.order_id),)
     if numbers:
         return _unrecorded_shipment_advice(view, numbers, unshipped, release)
@@ -196,10 +202,7 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
     if view.order.to_plan():
-        if_left += (
-            " If no parcel has them, first repeat their stock deliveries and have an administrator repeat the recovery "
-            "(`orderwright recover`)."
-        )
+        if_left += " If no parcel has them, first repeat their stock deliveries, and have the recovery run again."
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a sign of a lost cancellation
         advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
         return advice, (*reports, cancel, release)
@@ -269,7 +272,7 @@ def _refused_labels(view: OrderView) -> Iterator[str]:
     for number, parcel in view.fulfillments.items():
         is_refused = parcel.label_error and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
         if is_refused and not (parcel.stood_down or parcel.handed_over):
-            yield f"the carrier refused the label of parcel {number} ({parcel.label_error})"
+            yield f"the carrier refused the label of parcel {number} ({code_in_words(parcel.label_error)})"
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:
@@ -281,7 +284,8 @@ def _label_problems(view: OrderView) -> Iterator[str]:
         elif parcel.label_error.startswith(MISSING_DATA):
             yield f"parcel {number} needs {parcel.label_error.removeprefix(MISSING_DATA)}"
         elif parcel.label_error.startswith(LABEL_UNAVAILABLE):
-            yield f"parcel {number} got no label ({parcel.label_error.removeprefix(LABEL_UNAVAILABLE)})"
+            cause = code_in_words(parcel.label_error.removeprefix(LABEL_UNAVAILABLE))
+            yield f"parcel {number} got no label ({cause})"
 
 
 def _format(view: OrderView, amount: int) -> str:

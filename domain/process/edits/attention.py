@@ -2,9 +2,12 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
@@ -21,6 +24,7 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         surcharge = view.payment.surcharges.get(request.number)
         advice = "Tell the customer, or edit the order again."
         due = format_money(surcharge.amount if surcharge else view.money(request.due))
+        refusal = replace(edit.refusal, code=code_in_words(edit.refusal.code))
         to_pay_back = None
         if surcharge and surcharge.status == "captured":
             fate = "counts toward the order" if edit.refusal.reason == "lost" else "is refunded automatically"
@@ -37,7 +41,7 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
             kind=Kind.EDIT,
             key=key,
             tag="edit not applied",
-            problem=f"Edit {request.number} was not applied: {edit.refusal.explanation()}",
+            problem=f"Edit {request.number} was not applied: {refusal.explanation()}",
             action=f"{advice} Then dismiss this item.",
             actions=(Action(ActionName.DISMISS, view.order_id, item=key, amount=to_pay_back),),
         )

@@ -36,14 +36,14 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
 
 
 def dispute_items(view: OrderView) -> Iterator[Item]:
-    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+    for number, dispute in enumerate(view.payment.disputes.values(), 1):
         if dispute.lost is None:
             key = f"dispute-{number}-appeal-{dispute.appeals}" if dispute.appeals else f"dispute-{number}"
             yield Item(
                 kind=Kind.DISPUTE,
                 key=key,
                 tag="disputed",
-                problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
+                problem=f"The customer disputes {format_money(dispute.amount)}",
                 action="Respond at the payment provider before its deadline, then dismiss this item.",
                 actions=(dismiss_action(view, key),),
                 amount=dispute.amount,
@@ -53,11 +53,11 @@ def dispute_items(view: OrderView) -> Iterator[Item]:
 def payment_check_items(view: OrderView) -> Iterator[Item]:
     """Yield the open fraud alerts on shipped goods, and an unverified payment that a cancellation cannot refund."""
     payment = view.payment
-    for number, (reference, alert) in enumerate(payment.fraud_alerts.items(), 1):
+    for number, alert in enumerate(payment.fraud_alerts.values(), 1):
         if alert.outcome or not view.handed_over():  # until goods ship, the alert's hold is listed instead
             continue
         key = f"fraud-{number}"
-        problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} {reference} is open"
+        problem = f"Goods have shipped, and the payment provider's fraud {alert.kind} is open"
         actions = [dismiss_action(view, key)]
         if alert.kind == "review":
             advice = "Decide the review at the payment provider."
@@ -90,7 +90,7 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
 
 def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
     failed = view.payment.disputes_with_failed_refund()
-    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+    for number, dispute in enumerate(view.payment.disputes.values(), 1):
         if dispute in failed:
             key = f"dispute-{number}-refund"
             yield Item(
@@ -98,8 +98,8 @@ def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
                 key=key,
                 tag="dispute refund failed",
                 problem=(
-                    f"The payment provider resolved the dispute {reference} with a refund of "
-                    f"{format_money(dispute.amount)}, but that refund ({dispute.refund}) failed"
+                    f"The payment provider resolved a dispute with a refund of "
+                    f"{format_money(dispute.amount)}, but that refund failed"
                 ),
                 action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
                 actions=(dismiss_action(view, key),),

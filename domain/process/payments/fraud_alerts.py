@@ -8,6 +8,7 @@ from datetime import datetime
 
 from orderwright.domain import payment as payments
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
+from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.process.core.order_view import OrderView
 
@@ -52,10 +53,10 @@ def has_open_review(view: OrderView) -> bool:
 def hold_cause(view: OrderView, name: str) -> str:
     """Describe the alerts behind a hold. Return an empty string for any other hold."""
     causes = []
-    for reference, alert in view.payment.fraud_alerts.items():
+    for alert in view.payment.fraud_alerts.values():
         if HOLD_NAMES[alert.kind] == name and alert.outcome != APPROVED:
-            state = f"was closed ({alert.outcome})" if alert.outcome else "is open"
-            causes.append(f"the payment provider's fraud {alert.kind} {reference} {state}")
+            state = f"was closed ({code_in_words(alert.outcome)})" if alert.outcome else "is open"
+            causes.append(f"the payment provider's fraud {alert.kind} {state}")
     return "; ".join(causes)
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment.state import Share
 from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.attention_item import Item, Kind
@@ -105,7 +106,7 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
         advice, actions = wait
     elif debt == "overpayment" and _awaits_cancellation_refund(view):
-        advice = "Refund nothing yet, because a worker refunds the cancelled goods when nothing is left to ship."
+        advice = "Refund nothing yet, because Orderwright refunds the cancelled goods when nothing is left to ship."
         actions = (Action(ActionName.SHOW_ORDER, view.order_id),)
     yield Item(
         kind=Kind.MONEY_OWED,
@@ -129,7 +130,7 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
     for number, refund in view.payment.refunds.items():
         owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
         codes = [
-            share.code or "see its dead letter"
+            code_in_words(share.code) or "see its failed step"
             for parcel, share in owed.items()
             if share.state in {"refused", "bounced"}
             or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
@@ -173,7 +174,7 @@ def _unconfirmed_refund(view: OrderView, number: int, unpaid: Sequence[Money]) -
         key=f"refund-{number}",
         tag=f"{format_money(amount)} may be owed",
         problem=f"Refund {number} of {format_money(amount)} may repeat a refund that was paid before the restore",
-        action="Compare it with the refunds at the provider. Withdraw it if it was paid; otherwise retry its dead letter.",
+        action="Compare it with the refunds at the provider. Withdraw it if it was paid; otherwise retry its failed step.",
         actions=(
             Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number),
             Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.REFUND_WAS_PAID),
@@ -189,7 +190,7 @@ def wait_for_payment(view: OrderView) -> Advice | None:
     if view.payment.has_open_dispute():
         return "Give nothing back until the dispute is decided, because a lost dispute pays the customer too.", show
     if view.payment.needs_sync():
-        return "Give nothing back until a worker has read the payment from the payment provider.", show
+        return "Give nothing back until Orderwright has read the payment from the payment provider.", show
     return None
 
 
@@ -197,13 +198,13 @@ def _failed_refund_advice(view: OrderView, settle: Action, number: int, *, is_re
     """Advise on refund `number`. `is_replaced` means that the customer got some of it in another way."""
     review = Action(ActionName.REVIEW_FAILED_REFUNDS, view.order_id, number=number)
     if _may_be_paid(view, number):
-        return "Do not pay it yourself, because the gateway may pay it. Retry or resolve its dead letter.", (review,)
+        return "Do not pay it yourself, because the provider may pay it. Retry or resolve its failed step.", (review,)
     is_owed = bool(settle.amount and settle.amount.amount)
     wait = wait_for_payment(view)
     if is_owed and wait:
         return wait
     if not is_replaced:
-        return "Retry its dead letter, or pay the customer another way and record it as settled.", (settle, review)
+        return "Retry its failed step, or pay the customer another way and record it as settled.", (settle, review)
     start = "Pay only the rest, then" if is_owed else "Do not pay it again:"
     withdraw = Action(ActionName.WITHDRAW_REFUND, view.order_id, number=number, when=Condition.UNRELATED_REFUND)
     advice = f"{start} record it as settled. If the two are unrelated, withdraw this refund and refund again."

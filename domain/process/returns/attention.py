@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered
-from orderwright.domain.event_summary_formatting import format_units
+from orderwright.domain.event_summary_formatting import format_count, format_units
+from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.actions import Action, ActionName, Condition
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
@@ -64,7 +65,7 @@ def return_items(view: OrderView) -> Iterator[Item]:
                 kind=Kind.RETURN_LABEL,
                 key=key,
                 tag=f"return {number} has no label",
-                problem=f"The carrier rejected the label for return {number} ({item.label.error})",
+                problem=f"The carrier rejected the label for return {number} ({code_in_words(item.label.error)})",
                 action=f"{start} the customer another label and dismiss this item.",
                 actions=(Action(ActionName.BUY_RETURN_LABEL, view.order_id, number=number), dismiss_action(view, key)),
             )
@@ -82,13 +83,13 @@ def return_items(view: OrderView) -> Iterator[Item]:
                 ),
             )
         elif item.status is ReturnStatus.RECEIVED:
-            arrived = f"{item.received().total()} of {item.reserved().total()} unit(s)"
+            arrived = f"{item.received().total()} of {format_count(item.reserved().total(), 'unit')}"
             advice, actions = compensation_advice.for_return(view, number)
             yield Item(
                 kind=Kind.RETURN,
                 key=f"return-{number}-received",
                 tag=f"return {number} not settled",
-                problem=f"Return {number} is not settled, and {arrived} have arrived",
+                problem=f"Return {number} is not settled, and {arrived} arrived",
                 action=advice,
                 actions=actions,
             )

@@ -18,7 +18,7 @@ from orderwright.domain.values import Units, by_line
 
 _DEDUCT = "Deduct the earlier refund, unless it was for something else."
 _CHECK_SHOP = "First check that the shop has not refunded these goods."
-_NOT_CAPTURED = "The gateway has not captured all of these units, so Orderwright cannot refund them."
+_NOT_CAPTURED = "The payment provider has not captured all of these units, so Orderwright cannot refund them."
 _AND_GOODS_BACK = {
     None: Condition.GOODS_ARE_BACK,
     Condition.UNRELATED_REFUND: Condition.UNRELATED_REFUND_AND_GOODS_BACK,

@@ -8,7 +8,7 @@ from orderwright.domain.process.core.actions import Action, ActionName, Conditio
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, open_conflicts
+from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts
 from orderwright.domain.returns import ReturnStatus
 
 
@@ -40,22 +40,23 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
+        hold = f'"{conflict_hold_label(conflict.hold)}"'
         if conflict.hold and _can_stop(view) and conflict.is_shipped:
             advice = (
-                "If the goods have left, cancel them here, and write them off (`orderwright stock adjust`) if they came "
-                f"from your stock. Release the hold {conflict.hold} only for goods that must still ship."
+                "If the goods have left, cancel them here, and write them off if they came from your stock. "
+                f"Release the hold {hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
         elif conflict.hold and _can_stop(view) and conflict.is_payment_in_doubt:
             advice = (
                 "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order. Release "
-                f"the hold {conflict.hold} only for goods that must still ship."
+                f"the hold {hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
         elif conflict.hold and _can_stop(view):
-            advice = "Compare the order with the shop. Cancel it, or correct it (`orders edit`, `orders change`), before you release its hold."
+            advice = "Compare the order with the shop. Cancel it, or correct it, before you release its hold."
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
             actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
         problem = conflict.description[0].upper() + conflict.description[1:]

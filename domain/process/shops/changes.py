@@ -32,6 +32,11 @@ def needs_review(view: OrderView, change: ShopChange) -> bool:
     return not (change is ShopChange.PARTIALLY_FULFILLED and has_shipped(view))
 
 
+def conflict_hold_label(name: str) -> str:
+    """Return what staff call the hold of a conflict, whose name is `shop-NUMBER`."""
+    return f"shop change {name.removeprefix('shop-')}"
+
+
 def open_conflicts(view: OrderView) -> dict[str, ShopConflictDetected]:
     """Return, by item key, the conflicts with a connected shop that neither a release nor a dismissal has ended."""
     conflicts = {f"conflict-{number}": event for number, event in enumerate(view.process.shop.conflicts, 1)}

@@ -1,7 +1,6 @@
-"""Show the sentences of needs-attention items and of the packer's questions in the shop's words.
+"""Name the products in the sentences of needs-attention items and of the packer's questions.
 
-The CLI and the API return the same sentences with their commands, codes and SKUs, and the read model stores them, so
-only the page can change them. A sentence may name a command only in a parenthesis that it reads correctly without.
+The read model stores only an item's sentences, and a product's name can change later, so the page finds the SKUs in them.
 """
 
 import re
@@ -18,25 +17,13 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext
 
-_BEFORE_SKU = r"(?:(?<=[0-9] x )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )|^(?=.* replaced a download))"
+_BEFORE_SKU = (
+    r"(?:(?<=[0-9] [x\N{MULTIPLICATION SIGN}] )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )"
+    r"|^(?=.* replaced a download))"
+)
 _END_OF_SKU = r"(?=[,.;:)]?(?: |$))"
 _LONGEST_SKU = 64
-_REPLACEMENTS = (
-    (r" \(`[^()]*`\)", ""),  # a command
-    (r" \((?=[^()]*[0-9])\w+_\w+\)", ""),  # a provider's reference
-    (r"\b[A-Z]+(?:[._][A-Z]+)+(?=[:)])", lambda code: re.sub("[._]", " ", code[0].lower())),
-    (r"\b[a-z]+(?:_[a-z]+)+\b", lambda code: code[0].replace("_", " ")),
-    (r"\bhold shop-([0-9]+)\b", r'hold "shop change \1"'),
-    (r"\bshop-([0-9]+): shop change", r"shop change \1"),
-    (r"\b(shop|fraud)-(status|review|warning): [a-z ]+", r"\1 \2"),
-    (r": \[encrypted note\]", ""),
-    (r"\bdead letter\b", "failed step"),
-    (r"\b(?:a worker|the connector)\b", "Orderwright"),
-    (r"(?<=[Tt]he )(?:payment )?gateway\b", "payment provider"),
-    (r"\b([0-9]+) unit\(s\)", lambda count: f"{count[1]} unit{'' if count[1] == '1' else 's'}"),
-    (r"\b([0-9]+) SKU\(s\)", lambda count: f"{count[1]} product{'' if count[1] == '1' else 's'}"),
-    (r"(?<=[0-9]) x ", " \N{MULTIPLICATION SIGN} "),
-)
+_TIMES = re.compile("(?<=[0-9]) x ")
 
 
 def for_staff(item: AttentionItem) -> AttentionItem:
@@ -65,22 +52,14 @@ def product_names(context: RequestContext, sentences: Iterable[str]) -> dict[str
 
 
 def in_shop_words(zone: tzinfo, sentence: str, names: Mapping[str, str]) -> str:
-    """Name the products, and replace the codes between them. The SKU stays, because sizes often share a name."""
-    skus = [*map(re.escape, sorted(names, key=len, reverse=True)), r"(?<=[0-9] x )\S+?"]
-    first, *parts = re.split(f"{_BEFORE_SKU}({'|'.join(skus)}){_END_OF_SKU}", sentence)
-    text = _without_codes(zone, first)
-    for sku, rest in zip(parts[::2], parts[1::2], strict=True):
-        text += f"{names[sku]} ({sku})" if sku in names else sku
-        text += _without_codes(zone, rest)
-    return text
+    """Format the sentence's amounts and times, and name its products. The SKU stays, because sizes often share a name."""
+    sentence = _TIMES.sub(" \N{MULTIPLICATION SIGN} ", readable(zone, sentence))
+    if names:
+        skus = "|".join(map(re.escape, sorted(names, key=len, reverse=True)))
+        sentence = re.sub(f"{_BEFORE_SKU}(?:{skus}){_END_OF_SKU}", lambda sku: f"{names[sku[0]]} ({sku[0]})", sentence)
+    return sentence
 
 
 def template_filter(context: Context, sentence: str, *, zone: tzinfo) -> str:
     """Apply `in_shop_words` with the page's `product_names`."""
     return in_shop_words(zone, sentence, context.get("product_names", {}))
-
-
-def _without_codes(zone: tzinfo, text: str) -> str:
-    for pattern, replacement in _REPLACEMENTS:
-        text = re.sub(pattern, replacement, text)
-    return readable(zone, text)

@@ -83,7 +83,7 @@ def test_a_clerk_pays_nothing_that_a_dispute_returns(history):
 def test_nothing_is_owed_if_a_lost_dispute_has_overtaken_the_refund():
     [item] = order_items(run(OVERTAKEN.format(refund=4499, dispute=4499) + "; decide lost; poll").view)
     assert item.problem.startswith(
-        "Nothing is owed to the customer: refund 1 failed (charge_for_pending_refund_disputed)"
+        "Nothing is owed to the customer: refund 1 failed (charge for pending refund disputed)"
     )
 
 

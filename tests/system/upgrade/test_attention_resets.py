@@ -21,7 +21,7 @@ VALUES ('o1', 'item-1', %s, %s, '', '', '', now(), 1)"""
         ("0072_attention_texts", ("return", "return 12 requested"), 0),
         ("0072_attention_texts", ("return", "return 12 not settled"), 7),
         ("0080_packer_questions", ("parcel_check", "check parcel 1"), 0),
-        ("0080_packer_questions", ("dispute", "disputed"), 7),
+        ("0080_packer_questions", ("dispute", "disputed"), 0),
     ],
 )
 def test_only_an_outdated_item_resets_the_checkpoints(database, partitions, migration, item, position):

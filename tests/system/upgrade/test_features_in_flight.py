@@ -269,13 +269,17 @@ def test_all_work_finishes_after_the_upgrade(empty_database, login, simulator, t
         new = Installation(current, empty_database)
 
         sales = leave_work_in_flight(old, shop, simulator)
+        old.run("orders hold SWAPPED")  # its output must list an item in both releases
         before = outputs(old)
         new.migrate()
         after = outputs(new)
         for command, output in before.items():
             assert set() < key_paths(output) <= key_paths(after[command]), command
+        for row in before["orders list"]:  # the packer now answers for a changed parcel that has not left
+            row["stuck"] = [tag for tag in row["stuck"] if tag != "check parcel 1"]
         for command in SAME_VALUES:
             assert differences(before[command], after[command]) == [], command
+        new.run("orders release SWAPPED")
         finish_the_work(new, shop, sales)
 
         assert dict(simulator.rows("SELECT order_id, sum(amount) FROM captures GROUP BY order_id")) == CAPTURED

@@ -128,7 +128,7 @@ def test_each_overdue_delivery_is_one_warning_until_its_advice_is_followed(opera
     operator.place()
     operator.run("orders hold o1 --reason OTHER")
     hold, received, moved, cancelled = items = operator.items()
-    assert "10 unit(s) of 2 SKU(s) have not arrived at north" in moved.problem
+    assert "10 units of 2 products did not arrive at north" in moved.problem
     assert "pot" in operator.run(moved.command).stdout
     assert {finding.state for finding in health_checks(operator.runtime).attention()} == {"ok", "warn"}
     assert operator.alerts() == {"holds", "overdue deliveries"}

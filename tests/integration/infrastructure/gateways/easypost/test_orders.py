@@ -107,7 +107,7 @@ def test_a_rejection_is_shown_without_personal_data(shop, account, start):
     street = shop.world.key_store.decrypt_person(example_personal_data("")).ship_to.street
     account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.FAILURE", f"No service to {street.upper()}"))
     start()
-    assert "SHIPMENT.POSTAGE.FAILURE: [encrypted note]" in problems(shop)
+    assert "(shipment postage failure)" in problems(shop)
     [note] = shop.view("o1").process.messages.values()
     assert shop.world.key_store.decrypt_note(note) == f"No service to {street.upper()}"
 

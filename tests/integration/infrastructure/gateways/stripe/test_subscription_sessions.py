@@ -67,7 +67,7 @@ def test_an_order_is_held_without_a_deadline_until_the_key_can_read_invoices(sho
     shop.account.behave(denied=["invoice_read"])
     subscribe(shop)
     shop.wait(days=10)
-    assert "may have paid, but the payment cannot be verified (invoice_not_readable)" in problems(shop)
+    assert "may have paid, but the payment cannot be verified (invoice not readable)" in problems(shop)
     shop.account.behave(denied=[])
     shop.do(ReleaseOrder)
     shop.ship()

@@ -67,7 +67,10 @@ def restored(view, **findings):
     return view_after(RecoveryChecked(restored_at=NOON, at=NOON, **findings), view=view)
 
 
-@pytest.mark.parametrize(("name", "label"), [("", "high risk of fraud"), ("audit", "audit: high risk of fraud")])
+@pytest.mark.parametrize(
+    ("name", "label"),
+    [("", "high risk of fraud"), ("audit", "audit: high risk of fraud"), ("fraud-warning", "fraud warning")],
+)
 def test_a_label_gives_the_name_only_if_the_hold_has_one(name, label):
     [hold] = held(PLANNED, HoldReason.HIGH_RISK_OF_FRAUD, name=name).order.holds.values()
     assert hold_label(hold) == label
@@ -87,7 +90,7 @@ def test_a_hold_of_the_shops_rule_gives_the_rules_reason():
 @pytest.mark.parametrize(
     ("code", "cause"),
     [
-        ("insufficient_funds", "the payment was declined (insufficient_funds)"),
+        ("insufficient_funds", "the payment was declined (insufficient funds)"),
         ("payment_of_another_order", "its payment belongs to another order"),
     ],
 )
@@ -135,13 +138,13 @@ def test_an_open_dispute_recommends_a_cancellation():
 def test_an_open_fraud_review_is_decided_at_the_provider():
     alert = payments.FraudAlertOpened(payment="r1", reference="prv1", kind="review", reason="rule", at=NOON)
     view = held(view_after(alert, view=PLANNED), HoldReason.PAYMENT_REVIEW, name="fraud-review")
-    assert hold_cause(view, "fraud-review") == "the payment provider's fraud review prv1 is open"
+    assert hold_cause(view, "fraud-review") == "the payment provider's fraud review is open"
     assert offered(view, "fraud-review") == [RELEASE_REGARDLESS]
 
 
 def test_a_refused_address_recommends_its_correction():
     view = held(label_rejected("unknown_street"), HoldReason.INCORRECT_ADDRESS)
-    assert hold_cause(view, "INCORRECT_ADDRESS") == "the carrier refused the label of parcel 1 (unknown_street)"
+    assert hold_cause(view, "INCORRECT_ADDRESS") == "the carrier refused the label of parcel 1 (unknown street)"
     assert offered(view, "INCORRECT_ADDRESS") == [(ActionName.CHANGE_ADDRESS, None), CANCEL, RELEASE_REGARDLESS]
 
 
