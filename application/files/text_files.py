@@ -50,7 +50,7 @@ class MemoryFile:
     def is_file(self) -> bool:
         return True
 
-    def open(self, _mode: str, *, buffering: int) -> io.BytesIO:
+    def open(self, _mode: str, *, buffering: int = -1) -> io.BytesIO:
         return io.BytesIO(self.content)
 
 
