@@ -70,7 +70,7 @@ def test_the_pick_list_and_the_parcel_page_show_what_an_edit_changed(shop, place
     shop.handler.execute(commands.EditOrder("1", swap=[commands.Swap(line=2, sku="lid")]), actor="colleague")
     drive(shop, lambda: shop.event_types("1").count("PickAccepted") == 2, wake_ready_jobs=True)
     catch_up(database)
-    change = "it is packed, take out 1 x pot and put in 1 x lid"
+    change = f"it is packed, take out 1 {TIMES} pot and put in 1 {TIMES} lid"
     for path in ("/warehouse", "/warehouse/parcel/1/1"):
         assert f"Changed. If {change}" in words(ParsedPage(admin.get(path).text).text)
 

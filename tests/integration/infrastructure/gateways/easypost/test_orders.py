@@ -261,7 +261,7 @@ def test_entered_customs_data_is_sent_although_no_border_requires_it(shop, accou
 def test_an_address_hold_shows_the_code_of_the_carrier(shop, account, start):
     account.refusals = {"USPS": "ADDRESS.VERIFY.FAILURE"}
     start()
-    assert "ADDRESS.VERIFY.FAILURE" in problems(shop)
+    assert "address verify failure" in problems(shop)
 
 
 def test_a_label_waits_for_funds_without_using_attempts_even_after_the_key_window(shop, account, start):

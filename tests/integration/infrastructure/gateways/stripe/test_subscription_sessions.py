@@ -58,7 +58,7 @@ def test_an_order_waits_for_a_bank_debit_of_the_invoice(shop):
 def test_a_free_trial_is_held_without_a_deadline(shop):
     subscribe(shop, trial_days=14)
     shop.wait(days=10)
-    assert "checkout_without_payment" in problems(shop)
+    assert "checkout without payment" in problems(shop)
     shop.do(CancelOrder)
     assert (shop.closed("o1"), problems(shop)) == (True, "")
 
