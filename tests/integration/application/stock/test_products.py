@@ -25,6 +25,8 @@ from tests.kit.postgres.projections import catch_up, execute
 from tests.kit.shop.pipeline import drive
 
 NAMES = "SELECT sku, name FROM product_names_v1"
+BLOCKED_TABLES = """SELECT relation::regclass::text FROM pg_locks
+    WHERE pid = pg_backend_pid() AND locktype = 'relation' AND mode IN ('ExclusiveLock', 'AccessExclusiveLock')"""
 SET = (Component(sku="cup", quantity=2), Component(sku="tray", quantity=1, name="Oak tray"))
 
 
@@ -75,9 +77,11 @@ def test_the_migration_derives_the_names_from_existing_orders(database):
     store_events(database, history())
     catch_up(database, models=["overview"])
     store_events(database, [("order-f", an_order(line("cup", "Not projected yet"), order_id="f"))])
+    execute(database, "TRUNCATE product_names_v1")
+    [backfill] = [path for path in ROOT.glob("migrations/*.sql") if "INSERT INTO product_names_v1" in path.read_text()]
     with psycopg.connect(database) as connection:
-        connection.execute("DROP TABLE product_names_v1")
-        connection.execute(next(ROOT.glob("migrations/*_product_names.sql")).read_bytes())
+        connection.execute(backfill.read_bytes())
+        assert connection.execute(BLOCKED_TABLES).fetchall() == []  # so the intake works while it reads all events
     assert dict(execute(database, NAMES)) == LATEST
     assert verify(database, ["overview"]) == []
 
