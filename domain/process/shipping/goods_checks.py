@@ -109,15 +109,17 @@ def awaits_packer(view: OrderView, check: Check) -> bool:
     """Return whether the packer can still answer a planned change of the contents, so that nobody else has to.
 
     The packer of the order's next parcel answers for a cancelled one. That is too late once a parcel has left without
-    the answer, or nothing is left to ship.
+    the answer, nothing is left to ship, or the order has no parcel until stock arrives.
     """
     parcel = view.fulfillments[check.parcel]
     if check.request.cause not in CHANGE_CAUSES or parcel.has_left():
         return False
     if not parcel.stood_down:
         return True
-    has_shipped = any(other.has_left() and other.warehouse() for other in view.fulfillments.values())
-    return view.has_unshipped_goods() and not has_shipped
+    parcels = [other for other in view.fulfillments.values() if other.warehouse()]
+    has_shipped = any(other.has_left() for other in parcels)
+    awaits_stock = view.order.short_since is not None and all(other.stood_down for other in parcels)
+    return view.has_unshipped_goods() and not (has_shipped or awaits_stock)
 
 
 def replaced_parcels(view: OrderView, number: int) -> list[int]:

@@ -139,3 +139,15 @@ def test_a_batch_finds_the_only_parcel_once_the_cancelled_one_has_no_box(shop, c
     shop.do(check)
     assert (plan(shop).skipped, plan(shop).shipment.parcel) == ("", 2)
     assert plan(shop, tracking=old_label).skipped.startswith("the parcel was cancelled")
+
+
+def test_a_cancelled_parcel_is_listed_while_its_order_waits_for_stock_and_has_no_packer_to_ask(shop):
+    shop.fill(vase=1)
+    shop.do(c.AdjustStock("north", "vase", -1, reason="broken"))
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="vase"), c.Swap(line=2, sku="vase")]))
+    assert [parcel.stood_down for parcel in shop.view("o1").fulfillments.values()] == [True]
+    assert kinds(shop) == {"parcel_check"}
+    shop.do(c.ReceiveStock("north", "vase", 4, delivery="d1"))
+    assert kinds(shop) == set()
+    shop.do(answer(shop))
+    assert kinds(shop) == set()
