@@ -50,9 +50,19 @@ class ProductQuery:
         configured |= {normalize("NFC", sku): item.name for sku, item in settings.products.items() if sku != "*"}
         return cls(stock=stock, bundles=bundles, configured=configured)
 
+    def known(self, skus: Iterable[str]) -> dict[str, Product]:
+        """Return the products of those SKUs that are known."""
+        wanted = set(skus)
+        products = {sku: Product(sku, self.configured[sku], None) for sku in wanted if sku in self.configured}
+        rows = self.stock.models.on_primary().products([encode_id(sku) for sku in wanted]) if wanted else []
+        for encoded, name, available in rows:
+            sku = decode_id(encoded)
+            products[sku] = Product(sku, self.configured.get(sku) or name, available)
+        return products
+
     def names(self, skus: Iterable[str]) -> dict[str, str]:
         """Return the names of those SKUs that have one."""
-        return {sku: product.name for sku, product in self._known(skus).items() if product.name}
+        return {sku: product.name for sku, product in self.known(skus).items() if product.name}
 
     def encoded_names(self, skus: Iterable[str]) -> dict[str, str]:
         """Like `names`, for encoded SKUs."""
@@ -83,7 +93,7 @@ class ProductQuery:
     def suggest(self, text: str, limit: int) -> list[Product]:
         """Return the products that `search` finds. A bundle's stock is the number of complete sets."""
         skus = self.search(text, limit)
-        products = self._known(skus)
+        products = self.known(skus)
         for sku, recipe in self.bundles.recipes([encode_id(sku) for sku in skus]).items():
             available = sum(row.available for row in bundle_levels(sku, recipe, self.stock.of_components(recipe)))
             products[decode_id(sku)] = products[decode_id(sku)]._replace(available=available)
@@ -91,7 +101,7 @@ class ProductQuery:
 
     def unknown(self, skus: Sequence[str]) -> dict[str, str]:
         """Return a sentence for each unknown SKU. The first `MAX_NEAREST_MATCHES` also name the nearest known one."""
-        known = self._known(skus)
+        known = self.known(skus)
         sentences = {sku: f"The SKU {sku} is unknown." for sku in skus if sku not in known}
         for sku in list(sentences)[:MAX_NEAREST_MATCHES]:
             if match := self._nearest(sku[:MAX_ID_LENGTH]):
@@ -112,15 +122,6 @@ class ProductQuery:
         models = self.stock.models.on_primary()
         found = models.similar_skus(encode_id(sku), [encode_id(text) for text in spellings], limit=limit)
         return [decode_id(other) for other in found]
-
-    def _known(self, skus: Iterable[str]) -> dict[str, Product]:
-        wanted = set(skus)
-        products = {sku: Product(sku, self.configured[sku], None) for sku in wanted if sku in self.configured}
-        rows = self.stock.models.on_primary().products([encode_id(sku) for sku in wanted]) if wanted else []
-        for encoded, name, available in rows:
-            sku = decode_id(encoded)
-            products[sku] = Product(sku, self.configured.get(sku) or name, available)
-        return products
 
 
 def _typing_errors(sku: str) -> set[str]:

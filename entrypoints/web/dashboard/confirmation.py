@@ -174,7 +174,7 @@ def _with_names(
 
     def named(item: Any) -> Any:  # noqa: ANN401 - both structs and dataclasses
         copy = structs.replace if isinstance(item, Units) else replace
-        return copy(item, sku=verbatim(f"{names[item.sku]} ({item.sku})")) if item.sku in names else item
+        return copy(item, sku=verbatim(f"{names[item.sku]} ({item.sku})" if item.sku in names else item.sku))
 
     goods: dict[str, Any] = {field: tuple(map(named, getattr(effect, field))) for field in _GOODS}
     return replace(effect, **goods)

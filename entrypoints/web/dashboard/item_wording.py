@@ -17,11 +17,9 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.web.dashboard.formatting import readable
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext
 
-_BEFORE_SKU = (
-    r"(?:(?<=[0-9] [x\N{MULTIPLICATION SIGN}] )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )"
-    r"|^(?=.* replaced a download))"
-)
+_BEFORE_SKU = r"(?:(?<=[0-9] x )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )|^(?=.* replaced a download))"
 _END_OF_SKU = r"(?=[,.;:)]?(?: |$))"
+_UNKNOWN_SKU = r".+?(?=, which no warehouse| for this order:)"
 _LONGEST_SKU = 64
 _TIMES = re.compile("(?<=[0-9]) x ")
 
@@ -42,22 +40,22 @@ def for_staff(item: AttentionItem) -> AttentionItem:
 
 
 def product_names(context: RequestContext, sentences: Iterable[str]) -> dict[str, str]:
-    """Return the names of the SKUs in the sentences. A SKU can contain spaces, so this tries each possible end."""
+    """Return the known SKUs in the sentences, with their names or "". A SKU can contain spaces, so try each end."""
     skus = set()
     for sentence in sentences:
         for start in re.finditer(_BEFORE_SKU, sentence):
             rest = sentence[start.end() :]
             skus |= {rest[: end.start()] for end in re.finditer(_END_OF_SKU, rest) if 0 < end.start() <= _LONGEST_SKU}
-    return context.services.runtime.queries.products.names(skus)
+    return {sku: product.name for sku, product in context.services.runtime.queries.products.known(skus).items()}
 
 
 def in_shop_words(zone: tzinfo, sentence: str, names: Mapping[str, str]) -> str:
     """Format the sentence's amounts and times, and name its products. The SKU stays, because sizes often share a name."""
-    sentence = _TIMES.sub(" \N{MULTIPLICATION SIGN} ", readable(zone, sentence))
-    if names:
-        skus = "|".join(map(re.escape, sorted(names, key=len, reverse=True)))
-        sentence = re.sub(f"{_BEFORE_SKU}(?:{skus}){_END_OF_SKU}", lambda sku: f"{names[sku[0]]} ({sku[0]})", sentence)
-    return sentence
+    skus = "|".join([_UNKNOWN_SKU, *map(re.escape, sorted(names, key=len, reverse=True))])
+    parts = re.split(f"{_BEFORE_SKU}({skus}){_END_OF_SKU}", sentence)  # text and SKUs alternate
+    parts[::2] = [_TIMES.sub(" \N{MULTIPLICATION SIGN} ", readable(zone, text)) for text in parts[::2]]
+    parts[1::2] = [f"{names[sku]} ({sku})" if names.get(sku) else sku for sku in parts[1::2]]
+    return "".join(parts)
 
 
 def template_filter(context: Context, sentence: str, *, zone: tzinfo) -> str:

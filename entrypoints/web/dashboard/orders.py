@@ -106,9 +106,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "problems": problems,
         "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
         "statuses": order_statuses,
-        "product_names": {
-            decode_id(line.sku): line.name for line in named.placed.lines_by_number().values() if line.name
-        },
+        "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
         "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),
         "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),
         "returned": _returned(view),

@@ -248,7 +248,7 @@ def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]
             yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))
-        yield f"The replacement ships to {address}."
+        yield verbatim(f"The replacement ships to {address}.")
 
 
 ROUTES = (

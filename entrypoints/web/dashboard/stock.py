@@ -152,11 +152,11 @@ def confirm_change(
 
 def stock_warning(context: RequestContext, command: StockCommand) -> str:
     """State the stock on hand, or warn of a SKU or warehouse that may be mistyped."""
-    warehouse, sku = command.warehouse, command.sku
-    levels = context.services.runtime.queries.stock.levels(sku=parse_id(sku, "sku"), warehouse=warehouse, limit=1)
+    sku = parse_id(command.sku, "sku")
+    levels = context.services.runtime.queries.stock.levels(sku=sku, warehouse=command.warehouse, limit=1)
     is_known = levels and levels[0].known  # a backorder alone also creates a row
-    text = f"On hand now: {levels[0].on_hand}." if is_known else f"{sku} is new at {warehouse}: check its spelling."
-    return text + _warehouse_warning(context, command)
+    new = formatting.verbatim(f"{command.sku} is new at {command.warehouse}: check its spelling.")
+    return (f"On hand now: {levels[0].on_hand}." if is_known else new) + _warehouse_warning(context, command)
 
 
 def _lines_warehouse(context: RequestContext) -> str:

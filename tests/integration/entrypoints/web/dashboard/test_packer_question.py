@@ -7,9 +7,11 @@ from msgspec.structs import replace
 from werkzeug.datastructures import MultiDict
 
 from orderwright import commands as c
+from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.events import Service
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.values import OrderLine
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up
@@ -114,3 +116,13 @@ def test_the_pack_page_asks_about_a_parcel_that_a_swap_replaced(shop, admin, is_
     assert "Parcel 1 is not packed and has not left." in text(page)
     admin.confirm(page, action="ship", **dict(choices(page) if is_confirmed else ()))
     assert outcome(shop, "o1") == (True, items)
+
+
+def test_a_sku_without_a_name_is_not_shown_as_the_product_whose_sku_it_starts_with(shop, admin, database):
+    sku = "cup holder_set"
+    shop.receive(sku)
+    shop.place_lines("o1", OrderLine(number=1, sku=encode_id(sku), quantity=2, amount=1000))
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
+    change(shop, c.CancelOrder("o1", lines={1: 1}))
+    catch_up(database)
+    assert f"take out 1 {TIMES} {sku}" in text(admin.get("/shipped/1/o1"))

@@ -91,7 +91,8 @@ def test_swapped_and_nameless_lines_show_their_names_and_the_totals_have_one_row
         assert (SMALL in page, "Wool cap" in page) == (True, True), path
     assert SMALL in text(admin.get("/order/o1"))
     listed = text(admin.get("/warehouse"))
-    assert (listed.count(SMALL), listed.count("Wool cap")) == (3, 3)
+    assert f"put in 1 x {SMALL} (TEE-NAVY-S)" in listed
+    assert (listed.count(SMALL), listed.count("Wool cap")) == (4, 3)
     assert f"2 CAP Wool cap 2 TEE-NAVY-S {SMALL}" in listed
 
 

@@ -205,3 +205,16 @@ def test_the_stock_pages_show_names_and_find_products_by_name(shop, database, st
         found = staff.page(f"{path}?name=tasse").text
         assert (NAME in found, "pot" in found) == (True, False)
         assert "No matching" in staff.page(f"{path}?name=kettle").text
+
+
+def test_a_sku_that_contains_an_amount_keeps_its_spelling_in_a_review(staff):
+    sku = "Voucher EUR 25.00"
+    preview = review(staff, "receive", sku=sku, quantity="2", delivery="D1", **{"accepted:sku": sku})
+    assert "€" not in text(preview)
+    assert "€" not in staff.follow(staff.confirm(preview))
+
+
+def test_a_corrected_count_says_that_it_keeps_its_time(staff):
+    edited = staff.confirm(review(staff, "count", "cup 48", packed_included="yes"), edit="1")
+    assert "If you have counted again since, enter the new time" in text(edited)
+    assert "Leave the time empty if you have just counted" not in text(edited)

@@ -66,6 +66,26 @@ def test_products_are_named_and_other_words_stay(sentence, shown):
 
 
 @pytest.mark.parametrize(
+    "sentence",
+    [
+        "The order waits for tea_cup, which no warehouse has ever received or expected",
+        "The order waits for TEE XL, which no warehouse has ever received or expected",
+        "No warehouse can ship TEE XL for this order: only east_hall has it",
+        "check the original order web_order for a dispute",
+        "The order waits for POSTER 30 x 40, which no warehouse has ever received or expected",
+        "The stock of Voucher EUR 25.00 at north may be too high",
+        "north lacks TEE shirt, and no other warehouse has the goods",
+        "Delivery po_march has not arrived at north_hall",
+        "it has already shipped with royal_mail RM_GB; if that is wrong",
+        "the shop has a shipment that matches no parcel (tracking number RM_GB)",
+        "The step credit_check failed: write to accounts_team@example.org (TICKET_12)",
+    ],
+)
+def test_ids_and_the_texts_of_users_keep_their_spelling(sentence):
+    assert in_shop_words(UTC, sentence, {"TEE": "T-shirt", "TEE shirt": "", "Voucher EUR 25.00": ""}) == sentence
+
+
+@pytest.mark.parametrize(
     ("kind", "action", "shown"),
     [
         (Kind.STALLED, ActionName.RUN_DOCTOR, "Orderwright has stopped assigning stock to orders"),
