@@ -83,7 +83,7 @@ class ProductQuery:
         models = self.stock.models.on_primary()
         stored = {sku for start in {text, text.upper()} for sku in self._similar(start, (), limit * _ROWS_PER_SKU)}
         found = sorted(sku for sku in {*stored, *self.configured} if sku.lower().startswith(text.lower()))
-        patterns = [_in_any_case(word) for word in text.split()]
+        patterns = {word: _in_any_case(word) for word in text.split()}
         if len(found) < limit:
             by_name = [decode_id(sku) for sku in models.skus_named(patterns, limit=limit)]
             overridden = [sku for sku, name in self.configured.items() if name and _matches_all(patterns, name)]
@@ -143,5 +143,5 @@ def _in_any_case(word: str) -> str:
     return "".join(f"(?:{char.lower()}|{char.upper()})" if char.isalpha() else re.escape(char) for char in word)
 
 
-def _matches_all(patterns: Sequence[str], name: str) -> bool:
-    return all(re.search(pattern, name) for pattern in patterns)
+def _matches_all(patterns: Mapping[str, str], name: str) -> bool:
+    return all(re.search(pattern, name) for pattern in patterns.values())

@@ -3,7 +3,8 @@
 Queries for lists return a limited number of rows at a time and use keyset pagination.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
 from typing import Any
@@ -151,9 +152,14 @@ class ReadModelQueries:
         """Return the known SKUs among `spellings`, and those that sort next to `sku`. Case does not matter."""
         return [row[0] for row in self._product_rows("similar", sku=sku, spellings=list(spellings), limit=limit)]
 
-    def skus_named(self, patterns: Sequence[str], *, limit: int) -> list[str]:
-        """Return the SKUs whose name matches all of these regular expressions."""
-        return [row[0] for row in self._product_rows("named", patterns=list(patterns), limit=limit)]
+    def skus_named(self, words: Mapping[str, str], *, limit: int) -> list[str]:
+        """Return the SKUs whose name contains all words, in any case. `words` has a regular expression for each.
+
+        LIKE is three to five times as fast as the expression, but the database lowercases only ASCII letters.
+        """
+        ascii_words = ["%" + re.sub(r"([\\%_])", r"\\\1", word.lower()) + "%" for word in words if word.isascii()]
+        patterns = [pattern for word, pattern in words.items() if not word.isascii()]
+        return [row[0] for row in self._product_rows("named", ascii_words=ascii_words, patterns=patterns, limit=limit)]
 
     def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies:
         """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""

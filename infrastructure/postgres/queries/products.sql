@@ -28,4 +28,4 @@ UNION (SELECT sku FROM skus WHERE known AND lower(sku) < lower(%(sku)s COLLATE "
 
 -- name: named
 SELECT sku FROM product_names_v1 -- unsorted, so that the scan is sequential and can stop early
-WHERE name ~ ALL (%(patterns)s::text[]) LIMIT %(limit)s
+WHERE lower(name) LIKE ALL (%(ascii_words)s::text[]) AND name ~ ALL (%(patterns)s::text[]) LIMIT %(limit)s

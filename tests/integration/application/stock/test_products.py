@@ -113,6 +113,7 @@ def test_products_are_found_by_sku_and_by_name_and_unknown_skus_get_the_nearest_
         "(NAVY) shirt": ["TEE-NAVY-M"],
         "зелёный": ["ЧАЙ 1"],
         "чай 1": ["ЧАЙ 1"],
+        "зелёный shirt": [],
         "mug": ["cup"],
         "pos": ["POSTER"],
     }
