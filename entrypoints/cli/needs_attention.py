@@ -12,6 +12,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
+from orderwright.entrypoints.cli.output import in_time_zone
 from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ def list_items(
         page, lag_s = query.page(Kind(kind) if kind else None, limit=limit, after=after), query.lag_s()
     rows = [{"order_id": item.order_id, "since": item.since, **item_row(item)} for item in page.items]
     if cli.output_format == "table" and rows:
-        print_items(rows)
+        print_items(cli, rows)
     else:
         cli.rows(rows, COLUMNS, empty="no matching items" if kind or lag_s > MAX_LAG_S else "nothing needs attention")
     if page.next:
@@ -102,7 +103,7 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
     }
 
 
-def print_items(rows: list[dict[str, Any]]) -> None:
+def print_items(cli: Cli, rows: list[dict[str, Any]]) -> None:
     """Print each item on several lines, because a table would truncate its commands."""
     from orderwright.application.diagnostics.logs import printable
     from orderwright.domain.event_summary_formatting import format_time
@@ -110,7 +111,8 @@ def print_items(rows: list[dict[str, Any]]) -> None:
     for row in rows:
         since = f"since {format_time(row['since'])}" if row.get("since") else ""
         title = "  ".join(filter(None, [row.get("order_id"), row["item"], since]))
-        lines = [title, f"{row['problem']}. {row['action']}", *command_lines(row)]
+        texts = [in_time_zone(cli.settings.zone, text) for text in (title, f"{row['problem']}. {row['action']}")]
+        lines = [*texts, *command_lines(row)]
         print("\n  ".join(map(printable, lines)))
 
 

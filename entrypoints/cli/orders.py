@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict
-from datetime import UTC
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -19,6 +19,7 @@ from orderwright.entrypoints.cli.id_arguments import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items
 from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.output import in_time_zone
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
@@ -140,9 +141,10 @@ def show(
     print(printable(f"{order['order_id']}: {order['why']}"))
     if order["attention"]:
         print("\nNEEDS ATTENTION")
-        print_items(order["attention"])
+        print_items(cli, order["attention"])
     print()
     formatted = _format_amounts(order) | _format_states(order) | {"refunds": _refund_rows(detail)}
+    formatted |= {key: [_with_local_times(cli, row) for row in order[key]] for key in ("events", "notes")}
     formatted["status"] = status_name(order["stage"])
     formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
     fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
@@ -277,6 +279,13 @@ def _event_row(event: "OrderEvent") -> dict[str, Any]:
     }
 
 
+def _with_local_times(cli: Cli, row: dict[str, Any]) -> dict[str, Any]:
+    """Return the row of an event or a note for a table, with its times in the shop's time zone."""
+    at = datetime.fromisoformat(row["at"]).astimezone(cli.settings.zone)
+    summary = in_time_zone(cli.settings.zone, row.get("summary", ""))
+    return row | {"at": f"{at:%Y-%m-%d %H:%M:%S %Z}", "summary": summary}
+
+
 def _note_row(event: dict[str, Any]) -> dict[str, Any]:
     return {"at": event["at"], "type": event["type"], "by": event["data"].get("by"), "note": event["data"]["note"]}
 
@@ -292,7 +301,10 @@ def timeline(
     with cli.runtime() as runtime:
         events = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True).events
     storage = ["stream", "version"] if show_all else []
-    cli.rows(map(_event_row, events), ["position", "at", *storage, "type", "summary", "actor"])
+    rows = [_event_row(event) for event in events]
+    if cli.output_format == "table":
+        rows = [_with_local_times(cli, row) for row in rows]
+    cli.rows(rows, ["position", "at", *storage, "type", "summary", "actor"])
 
 
 def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> dict[str, Any]:

@@ -7,8 +7,9 @@ terminal. Rows are streamed to limit memory use.
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict, is_dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from itertools import islice
 from typing import Any, Literal
@@ -72,6 +73,17 @@ def cell(value: object) -> str:
             return printable(to_json(value))
         case _:
             return printable(str(value))
+
+
+def in_time_zone(zone: tzinfo, text: str) -> str:
+    """Convert the UTC times in a text that Orderwright wrote, such as `2026-12-26 23:53 UTC`."""
+
+    def convert(match: re.Match[str]) -> str:
+        with suppress(ValueError, OverflowError):  # not a day of the calendar, or the end of the year 9999
+            return f"{datetime.fromisoformat(match[1]).replace(tzinfo=UTC).astimezone(zone):%Y-%m-%d %H:%M %Z}"
+        return match[0]
+
+    return re.sub(r"([0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}) UTC\b", convert, text)
 
 
 def relative_time(at: datetime, now: datetime | None = None) -> str:

@@ -1,11 +1,14 @@
 """`orderwright orders` against a real database."""
 
 import json
+import re
+from datetime import UTC, datetime
 from typing import Any
 
 from msgspec.structs import replace
 from typer.testing import CliRunner, Result
 
+from orderwright import Client
 from orderwright.application.orders.commands import HoldOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
@@ -13,7 +16,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.registry import app
-from tests.kit.orders import CUPS
+from tests.kit.orders import BERLIN, CUPS, order_document
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import PostgresPipeline, drive
 
@@ -106,6 +109,36 @@ def test_event_data_decodes_ids_but_not_free_text(shop: PostgresPipeline, databa
     )
     assert (created["fulfillment_id"], created["units"][0]["sku"]) == ("#1001+1", "cup/L")
     assert data["CaptureStarted"]["key"] == "%231001+1:capture:1"  # as the gateway has it
+
+
+def test_names_stay_text_in_the_json_of_an_order_and_in_the_customers_data_export(database):
+    name = '<b>"Test"</b> عميل 顧客'
+    product = '<i>"Cup"</i> كوب 湯のみ'
+    line = {"sku": "cup", "name": product, "quantity": 1, "amount": 500}
+    with Client.connect(database, by="test") as client:
+        client.submit(order_document("o1", line, customer_id="c-1", ship_to=BERLIN | {"name": name}))
+    catch_up(database)
+    export = CliRunner().invoke(app, ["customers", "export", "c-1"], env={"DATABASE_URL": database})
+    for result in (export, call(database, "show", "o1", "--json")):
+        document = json.dumps(json.loads(result.stdout))
+        assert json.dumps(name) in document
+        assert json.dumps(product) in document
+
+
+def test_text_uses_the_shops_time_zone_and_json_keeps_utc(shop, database, monkeypatch):
+    monkeypatch.setenv("ORDERWRIGHT_TIME_ZONE", "Asia/Tokyo")
+    shop.place("A-1")
+    shop.handler.execute(HoldOrder("A-1", until=datetime(2100, 1, 1, 20, tzinfo=UTC), note="call"), actor="test")
+    catch_up(database)
+    attention = CliRunner().invoke(app, ["attention", "list"], env={"DATABASE_URL": database}).stdout
+    timeline = call(database, "timeline", "A-1").stdout
+    for text in (attention, timeline, call(database, "show", "A-1", "--all").stdout):
+        assert "JST" in text
+        assert not re.search("[0-9]( UTC|Z)", text)
+    assert "2100-01-02 05:00 JST" in timeline
+    events = json.loads(call(database, "timeline", "A-1", "--json").stdout)
+    assert events[-1]["at"].endswith("Z")
+    assert "2100-01-01 20:00 UTC" in events[-1]["summary"]
 
 
 def test_show_explains_what_the_order_is_waiting_for(shop: PostgresPipeline, database: str) -> None:
