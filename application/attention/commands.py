@@ -44,7 +44,7 @@ class DismissItem(OrderCommand):
         if self.item not in _unlisted_keys(view):
             item = _find(order_items(view), self.item, "open item with the key")
             if not item.dismissible:
-                raise CommandRefused(f"{item.key} cannot be dismissed. {item.action} ({item.command})", field="item")
+                raise CommandRefused(f"this problem cannot be dismissed. {item.action.removesuffix('.')}", field="item")
         note = context.encrypt(view, self.note)
         event = AttentionDismissed(item=self.item, by=context.actor, note=note, at=context.now)
         return ((process_stream(view.order_id), (event,)),)

@@ -206,6 +206,7 @@ class OrderDetailQuery:
             wait=order_status.describe_custom_steps(view),
             backorder=order_status.describe_backorder(view, self.promises.of_orders([view])[0]),
             returns=order_status.describe_open_returns(view),
+            is_pickup=any(parcel.is_pickup() for parcel in view.fulfillments.values()),
         )
 
 

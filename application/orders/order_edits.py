@@ -77,7 +77,8 @@ def _listed(items: Iterable[Units | OrderLine], names: Mapping[str, str]) -> str
     for item in items:
         sku = decode_id(item.sku)
         product = f"{names[item.sku]} ({sku})" if names.get(item.sku) else sku
-        texts.append(f"{item.quantity} x {product}")
+        times = "\N{MULTIPLICATION SIGN}" if names else "x"  # only pages pass names
+        texts.append(f"{item.quantity} {times} {product}")
     return ", ".join(texts)
 
 

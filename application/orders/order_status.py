@@ -72,6 +72,7 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     wait: BlockingReason | None = None,
     backorder: BlockingReason | None = None,
     returns: str = "",
+    is_pickup: bool = False,
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
@@ -86,7 +87,7 @@ def describe_status(  # noqa: PLR0913 - the extra arguments are optional
         or _blocked_by_breaker(jobs, breakers, now)
         or _due(work, now)
         or wait
-        or _waiting(order, jobs, now, backorder)
+        or _waiting(order, jobs, now, backorder, is_pickup=is_pickup)
     )
     if returns and order.outcome and status.tone == "ended":
         message = f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}"
@@ -243,13 +244,14 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
 
 
 def _waiting(
-    order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None
+    order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None, *, is_pickup: bool
 ) -> BlockingReason:
     """Describe an order without a due job: it waits for a pick, stock, a delivery or a timer, or else has ended."""
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
-        action = "the warehouse to ship" if to_ship else "the customer to collect"
+        next_action = "the store to prepare" if is_pickup else "the warehouse to ship"
+        action = next_action if to_ship else "the customer to collect"
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)
         start = f"Waiting for {action} parcel {numbers}."
         message = f"{start} {backorder.message}" if backorder else start

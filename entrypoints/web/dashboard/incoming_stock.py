@@ -53,7 +53,8 @@ def line_form(name: str, context: RequestContext) -> Page:
     warehouse, sku, delivery = (context.request.form.get(key) or context.query_param(key) or "" for key in _KEY)
     if (line := _line(context, warehouse, sku, delivery)) is None:
         raise CommandRefused(f"no units of {sku} in delivery {delivery} are outstanding, so nothing was changed")
-    return Page(f"forms/{name}.html", {"line": line})
+    names = context.services.runtime.queries.products.names([line.sku])
+    return Page(f"forms/{name}.html", {"line": line, "names": names})
 
 
 def expect(context: RequestContext) -> ViewResult:

@@ -43,7 +43,8 @@ def delivery(order: OrderSummary) -> tuple[str, str]:
         if has_undelivered(order.parcel_details):
             return "partly delivered" if order.units_delivered else "not delivered", "warning"
         is_pickup = order.country == NO_ADDRESS.country and order.parcels > 0  # a download has no parcel
-        return "collected" if is_pickup else "delivered", "success"
+        was_ready_for_pickup = any(parcel.get("ready_for_pickup") for parcel in order.parcel_details)
+        return "collected" if is_pickup or was_ready_for_pickup else "delivered", "success"
     if order.fulfillment == "partial" and order.stage not in {"held", "cancelling"}:
         return "partly shipped", "info"
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]

@@ -88,6 +88,8 @@ class _Story(Formatter):
                 return ""  # no money moves
             case payments.RefundPromised() if returns.ReturnSettled in kinds:
                 return ""
+            case parcels.CheckRequested(cause="removal" | "addition"):
+                return ""  # the edit or cancellation has its own sentence, and so has the packer's answer
             case parcels.HandedOver() if parcel:
                 return _departure(event, parcel, is_recorded=is_manual or RecoveryChecked in kinds)
             case parcels.Delivered() if parcel and parcels.HandedOver in kinds and not _is_carried(parcel):

@@ -83,7 +83,7 @@ def test_an_edited_parcel_is_listed_until_it_is_repacked(shop):
     assert "parcel 1 is already packed" in swap(shop, 2, "jug").notice
     swap(shop, 3, "urn")
     assert problems(shop) == ["Parcel 1 changed after it was packed: take out 1 x pot and put in 1 x urn"]
-    with pytest.raises(CommandRefused, match="cannot be dismissed"):
+    with pytest.raises(CommandRefused, match=r"^item: this problem cannot be dismissed\. (?!.*orderwright)"):
         shop.do(c.DismissItem("o1", item=shop.items()[0], note="done"))
     shop.do(PackParcel("o1", lines={1: 3, 4: 1}))
     shop.ship()

@@ -8,6 +8,7 @@ from orderwright import commands as c
 from tests.kit.emails import html_of, mail_server_of, text_of
 from tests.kit.shop.bundles import SET
 from tests.kit.shop.shop import Shop
+from tests.kit.web.browser import ParsedPage
 
 CUPS = {"sku": "cup", "name": "Blue cup", "quantity": 3, "amount": 1000}
 LID = {"sku": "lid", "name": "Lid", "quantity": 1, "amount": 500}
@@ -61,6 +62,17 @@ def test_a_swap_shows_the_same_price_twice_and_cancelled_units_do_not_ship(shop,
     assert "Removed:\n- 1 x Blue cup: €3.34\n\nAdded:\n- 1 x Teapot: €3.34\n" in texts(inbox, "changed")[0]
     assert "items:\n\n- 1 x Blue cup: €3.33\n\n" in texts(inbox, "cancelled")[0]
     assert "items:\n\n- 1 x Blue cup: €3.33\n- 1 x Teapot: €3.34\n\n" in texts(inbox, "on its way")[0]
+
+
+def test_a_swapped_name_with_markup_quotes_and_other_scripts_stays_text(shop, inbox):
+    name = '<b>"Pot"</b> إبريق 急須'
+    shop.order(CUPS, email=EMAIL)
+    shop.do(c.EditOrder("o1", swap=[c.Swap(line=1, sku="pot", name=name, quantity=1)], notify=True))
+    shop.ship()
+    _, edited, shipped = inbox
+    for email in (edited, shipped):
+        assert f"- 1 x {name}: €3.34" in text_of(email)
+        assert name in ParsedPage(html_of(email)).text
 
 
 def test_a_partial_refund_names_its_items_and_only_the_refunded_amount(shop, inbox):

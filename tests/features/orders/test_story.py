@@ -113,7 +113,6 @@ def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_z
         "ada released the hold for legal.",
         "support desk requested edit 1, removing 1 × Cup, {blue} *.",
         "Orderwright applied edit 1, for a new total of €41.65.",
-        "Orderwright asked staff to check 1 × Cup, {blue} * of parcel 1.",
         "The shop asked to cancel the order (reason: customer).",
         "Orderwright cancelled 2 × Cup, {blue} * and 1 × Teapot (reason: customer).",
         "Orderwright cancelled parcel 1.",

@@ -89,6 +89,14 @@ def site(database, tmp_path, monkeypatch):
         yield Site(database, tmp_path, stack, monkeypatch)
 
 
+def test_a_swap_by_sku_shows_the_remembered_name_as_text(site):
+    name = '<b>"Pot"</b> إبريق 急須'
+    site.submit("A-1", lines=[TEA | {"sku": "POT", "name": name}])
+    visitor = site.submit("A-2", run=False)
+    site.do(c.EditOrder("A-2", swap=[c.Swap(line=1, sku="POT")]))
+    assert name in visitor.get()
+
+
 def test_every_invalid_link_gives_the_same_404(site):
     first, second, erased = site.submit("A/1 ü"), site.submit("A-2"), site.submit("A-3")
     assert "Order A/1 ü" in first.get()

@@ -209,6 +209,35 @@ def test_a_bundle_waits_as_a_whole_and_an_overdue_delivery_is_a_warning(staff):
     assert text(staff.html()).count("waiting for stock Expected") == 1
 
 
+def test_a_store_pickup_is_prepared_and_collected_and_never_shipped(staff):
+    def check(status, sentence, parcel, action):
+        page = text(staff.html())
+        assert f"{status} store pickup" in page
+        assert sentence in page
+        assert f"Parcel 1 {parcel}" in page
+        assert staff.main_actions() == [action]
+        assert status in staff.rows("/orders")[0]
+
+    def submit(action):
+        assert staff.browser.submit("/order/o1", action).status_code == 303
+        staff.pipeline.run_until_idle(deliver=False)
+
+    staff.order("o1", CUP, service="pick-up")
+    check("to ship", "Waiting for the store to prepare parcel 1.", "to prepare", "Ready for pickup")
+    submit("/ready/")
+    check("ready for pickup", "Waiting for the customer to collect parcel 1.", "ready for pickup", "Mark collected")
+    submit("/collected/")
+    check("paid collected", "This order is complete.", "collected", "Return or refund")
+
+
+def test_the_forms_of_an_incoming_delivery_name_its_product(staff):
+    staff.order("o1", POT)
+    staff.expect("POT", 3)
+    for form in ("change-incoming", "cancel-incoming"):
+        page = staff.browser.get(f"/stock/{form}?warehouse={staff.warehouse}&sku=POT&delivery=PO-3")
+        assert "expects 9 x Teapot POT in delivery PO-3." in text(page.text)
+
+
 def test_each_tab_lists_its_orders_and_keeps_the_other_filters(staff):
     staff.expect("POT", 3)
     for order_id, line in (("ship", CUP), ("wait", POT), ("held", CUP), ("sent", CUP), ("gone", CUP)):
