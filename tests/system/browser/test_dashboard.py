@@ -65,7 +65,7 @@ def test_operator_finds_and_retries_a_stuck_order(shop: DashboardServer, user: D
     user.start()
     user.click_link("Orders")
     user.click_link("Needs attention")
-    await_that(lambda: "WEB-1" not in user.wait_for_text("WEB-2", "could not assess the fraud risk"))
+    await_that(lambda: "WEB-1" not in user.wait_for_text("WEB-2", "Could not assess the fraud risk"))
     user.click_link("WEB-2")
     user.wait_for_text("Orderwright could not assess the fraud risk, and has stopped trying.")
     user.click_link("Review failure")
