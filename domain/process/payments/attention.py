@@ -99,7 +99,7 @@ def failed_dispute_refund_items(view: OrderView) -> Iterator[Item]:
                 tag="dispute refund failed",
                 problem=(
                     f"The payment provider resolved a dispute with a refund of "
-                    f"{format_money(dispute.amount)}, but that refund failed"
+                    f"{format_money(dispute.amount)}, but that refund ({dispute.refund}) failed"
                 ),
                 action="The customer may already have the money. Ask the provider who has it, then dismiss this item.",
                 actions=(dismiss_action(view, key),),

@@ -49,7 +49,7 @@ def test_an_unlisted_sku_holds_the_order_if_no_warehouse_tracks_stock(open_shop)
     shop = open_shop({**SUPPLIER, "skus": ["cup"]})
     shop.submit()
     [item] = order_items(shop.view("o1"))
-    assert "`skus`" in item.problem
+    assert "a SKU that no warehouse may supply" in item.problem
     shop.configure(SUPPLIER)
     shop.release()
     assert shop.parcel_warehouses() == ["supplier"]

@@ -36,6 +36,10 @@ INTERNAL = {
     "StockBatch": "It has no data besides its commands, which are checked separately.",
     "_ShipPlannedParcel": "It is `ShipParcel` with a precondition.",
     "ShipPackedParcel": "It is `ShipParcel` with a precondition.",
+    **dict.fromkeys(
+        ("ShipCheckedParcel", "MarkCheckedReady", "MarkCheckedCollected"),
+        "It is a report that has a row, after the packer's answer, which `test_routine_day.py` checks.",
+    ),
     "SyncAfterWebhook": "Its fields only decide whether a sync is needed. The worker then reads the provider's state.",
     "SyncShopOrder": "Its data is the shop's order, and `tests/features/shops` checks that each change there has an effect.",
     "_AdjustForCounter": "It is `AdjustStock` with a precondition.",
