@@ -54,6 +54,7 @@ class CustomerReturn:
     items: list[Item]
     has_label: bool
     awaits_label: bool
+    fee: int = 0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -137,6 +138,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
                 items=items(view, by_line(item.opened.units)),
                 has_label=item.is_open() and item.label.purchased is not None,
                 awaits_label=item.status is ReturnStatus.APPROVED and bool(item.label_call()),
+                fee=item.settlement.fee if item.settlement else 0,
             )
             for number, item in view.returns.by_number.items()
             if not item.claim

@@ -46,6 +46,8 @@ class Attempts(Protocol):
 
     def record_login_attempt(self, who: str, window: timedelta) -> int: ...
 
+    def login_attempts(self, who: str) -> int: ...
+
     def discount_login_attempt(self, who: str) -> None: ...
 
 
@@ -111,6 +113,9 @@ class CustomerOrders:
             is_gift=bool(order.person.gift_message),
             return_days=self.handler.policy.return_window.days,
         )
+
+    def is_locked(self, order: OpenedOrder) -> bool:
+        return self.attempts.login_attempts(attempts_key(order.view.order_id)) >= MAX_ATTEMPTS
 
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
         """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""

@@ -170,7 +170,7 @@ class EditOrder(OrderCommand):
         if not pending:
             return ""
         packed = packing_notice(after, () if pending.lines else pending.units)  # added lines can join any parcel
-        awaited = "the parcels have stopped"
+        awaited = "Orderwright has checked that the items have not shipped"
         if edits.payment_must_wait(after):
             awaited = "the risk check, any fraud hold and any earlier custom step allow its payment"
         return "; ".join(filter(None, (f"the edit takes effect once {awaited}", packed)))

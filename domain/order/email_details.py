@@ -9,6 +9,7 @@ from typing import Literal
 from msgspec import Struct
 
 from orderwright.domain.order.prices import PricedItem, Totals
+from orderwright.domain.values import Money
 
 
 class EmailDetails(Struct, frozen=True, kw_only=True):
@@ -24,4 +25,5 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     removed: tuple[PricedItem, ...] = ()
     totals: Totals | None = None
     currency: str = ""
+    return_fee: Money | None = None
     approval: Literal["", "may_wait", "is_unsent"] = ""

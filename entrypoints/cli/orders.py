@@ -145,6 +145,9 @@ def show(
     print()
     formatted = _format_amounts(order) | _format_states(order) | {"refunds": _refund_rows(detail)}
     formatted |= {key: [_with_local_times(cli, row) for row in order[key]] for key in ("events", "notes")}
+    states = _line_states(detail)
+    for key in ("lines", "components"):
+        formatted[key] = [line | {"state": states.get(line["number"], "")} for line in formatted[key]]
     formatted["status"] = status_name(order["stage"])
     formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
     fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
@@ -153,7 +156,7 @@ def show(
     for title, key, columns in (*_SECTIONS, *_DETAIL_SECTIONS) if show_all else _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
-            cli.rows(formatted[key], [*columns, *_optional_columns(order)] if key == "lines" else columns)
+            cli.rows(formatted[key], [*columns, *_optional_columns(formatted, key)])
 
 
 def _refund_rows(order: "OrderDetail") -> list[dict[str, Any]]:
@@ -176,10 +179,26 @@ def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:
-    if any(line["personalization"] for line in order["lines"]):
+def _line_states(detail: "OrderDetail") -> dict[int, str]:
+    """Describe the backordered and the cancelled units by line. The column `edited` has those that edits removed."""
+    from orderwright.domain.values import by_line
+
+    order = detail.view.order
+    waiting = by_line(backorder.units for backorder in order.backorders)
+    cancelled = by_line(order.cancelled) - by_line(order.edited_out)
+    counts = {"waiting for stock": waiting, "cancelled": cancelled}
+    return {
+        line: ", ".join(f"{units[line]} {state}" for state, units in counts.items() if units[line])
+        for line in waiting + cancelled
+    }
+
+
+def _optional_columns(order: Mapping[str, Any], section: str) -> Iterator[str]:
+    if section in {"lines", "components"} and any(line["state"] for line in order[section]):
+        yield "state"
+    if section == "lines" and any(line["personalization"] for line in order["lines"]):
         yield "personalization"
-    if order["edits"]:
+    if section == "lines" and order["edits"]:
         yield "edited"
 
 

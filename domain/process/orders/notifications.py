@@ -19,7 +19,7 @@ from orderwright.domain.process.core.ordinals import ReturnEmail, Template, pars
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream
-from orderwright.domain.values import Units, add_units, subtract_units
+from orderwright.domain.values import Money, Units, add_units, by_line, subtract_units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
 """A template name and its variables."""
@@ -214,7 +214,8 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             items = priced_items(placed, view.process.delay_email.units)
         case Template.REFUNDED:
             items = priced_items(placed, view.payment.refunds[number].units)
-            details = replace(details, currency="")  # fees and earlier refunds make the amount differ from the prices
+            # Fees and earlier refunds make the amount differ from the prices.
+            details = replace(details, currency="", return_fee=_return_fee(view, number))
         case Template.CANCELLED:
             cancelled = order.cancelled_after[number - 1]
             partial = [units for lines in order.cancelled_lines.values() for units in lines]
@@ -230,6 +231,15 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             items = priced_items(placed, kept_units(placed, order.cancelled))
             details = replace(details, totals=totals(placed, order.cancelled))
     return replace(details, items=items)
+
+
+def _return_fee(view: OrderView, number: int) -> Money | None:
+    """Return the fee that was deducted from refund `number`, if that refund settles one of the order's returns."""
+    refund = view.payment.refunds[number]
+    for settled in filter(None, (item.settlement for item in view.returns.by_number.values())):
+        if settled.fee and settled.at == refund.approved_at and by_line(settled.units) == by_line(refund.units):
+            return Money(amount=settled.fee, currency=view.placed.total.currency)
+    return None
 
 
 def _return_details(

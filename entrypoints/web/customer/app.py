@@ -187,6 +187,7 @@ class CustomerApplication:
             return_reason=reason,
             gets_label=bool(order.postal_code) and self._orders.gets_label(order),
             can_cancel=self._orders.can_cancel(order),
+            is_locked=not csrf and self._orders.is_locked(order),
         )
         html = self._renderer.order(self._orders.content(order), access, order.view.placed.language, error)
         return Response(html, status, mimetype="text/html")

@@ -43,6 +43,7 @@ class Access:
     can_cancel: bool
     return_reason: str = ""
     gets_label: bool = False
+    is_locked: bool = False
 
 
 class PageRenderer:

@@ -55,7 +55,7 @@ def _page(context: RequestContext, plans: list[PlannedShipment], *, is_preview: 
     if any(plan.result.status is Status.DUPLICATE for plan in plans):  # the totals would lack the earlier submission
         summary += " This form was already submitted, and no parcel was shipped twice."
     elif totals:
-        summary += f" Effect: {', '.join(totals)}."
+        summary += f" Summary: {', '.join(totals)}."
     texts = [plan.skipped for plan in plans]
     texts += [text for plan in plans if plan.question for text in plan.question.texts()]
     skus = {units.sku for plan in shipped for units in plan.result.effect.units}

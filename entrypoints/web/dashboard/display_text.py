@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.events import CancelReason
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
@@ -112,6 +113,14 @@ _STATUSES = {
     "sent_anyway": "shipped after cancellation",
     "bounced": "failed",
 }
+_CANCEL_REASONS = {
+    CancelReason.CUSTOMER: "the customer's request",
+    CancelReason.DECLINED: "payment declined",
+    CancelReason.FRAUD: "suspected fraud",
+    CancelReason.INVENTORY: "out of stock",
+    CancelReason.STAFF: "the shop's decision",
+    CancelReason.EXPIRED: "no reply or payment in time",
+}
 _EMAILS = {
     Template.SHIPPED: "parcel {parcel} shipped",
     Template.READY_FOR_PICKUP: "parcel {parcel} ready for pickup",
@@ -167,12 +176,21 @@ _ACTORS = {
     "shop": "The shop",
     "import": "The shop",
 }
-_FIELDS = {"at": "Time", "scope": "Choice", "correct": "Correction", "weight_g": "Weight", "size_cm": "Size"}
+_FIELDS = {
+    "part": "Delivery note number",
+    "at": "Time",
+    "scope": "Choice",
+    "correct": "Correction",
+    "weight_g": "Weight",
+    "size_cm": "Size",
+}
 _KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
 
 
 def status(name: str) -> str:
     """Return the display name of a stored status."""
+    if isinstance(name, CancelReason):
+        return _CANCEL_REASONS.get(name, name.value)
     return _STATUSES.get(name) or spaced(name).lower()
 
 

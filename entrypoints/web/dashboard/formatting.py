@@ -18,6 +18,8 @@ _MACHINE_FORMATS = re.compile(
     r"(?<![\w-])(?P<currency>[A-Z]{3}) (?P<whole>-?[0-9]{1,18})(?:\.(?P<fraction>[0-9]+))?(?![.,-]?\w)"
     r"|\b(?P<time>[0-9]{4}-[0-9]{2}-[0-9]{2} [0-9]{2}:[0-9]{2}(?::[0-9]{2})?) UTC\b"
     r"|\bon (?P<day>[0-9]{4}-[0-9]{2}-[0-9]{2})(?![.:/-]?\w)"
+    r"|\b(?P<verb>[Cc])apture (?=[A-Z]{3} [0-9])"
+    r"|\b(?P<noun>(?P<count>[0-9]+) (?:[a-z]+ )?(?:unit|SKU))\(s\)(?P<are>(?: that)? are)?"
 )
 
 
@@ -45,7 +47,8 @@ def readable(zone: tzinfo, sentence: str) -> str:
     """Reformat the amounts, UTC times and days in a sentence that Orderwright wrote. Do not pass a user's text.
 
     The domain writes them as `EUR 12.50`, `2026-12-26 23:53 UTC` and `on 2026-12-27`. Its sentences are stored, and
-    the CLI and the API return them, so only the page can change the format.
+    the CLI and the API return them, so only the page can change the format. For the same reason, this function
+    writes "charge" for "capture" before an amount, and the singular or the plural for `unit(s)`.
     """
     return _MACHINE_FORMATS.sub(lambda match: _reformat(zone, match), sentence)
 
@@ -56,6 +59,11 @@ def verbatim(text: str) -> str:
 
 
 def _reformat(zone: tzinfo, match: re.Match[str]) -> str:
+    if match["verb"]:
+        return f"{match['verb']}harge "
+    if match["noun"]:
+        rest = match["are"] or ""
+        return match["noun"] + (rest.replace("are", "is") if match["count"] == "1" else f"s{rest}")
     with suppress(ValueError):  # not a day of the calendar
         if match["time"]:
             return time(zone, datetime.fromisoformat(match["time"]).replace(tzinfo=UTC))

@@ -27,6 +27,7 @@ class OrderActions(NamedTuple):
     others: list[Button]
     refunds: list[Button]  # the answers to that question
     refund_is_main: bool
+    is_uncharged: bool  # staff cancel units instead of refunding them
 
 
 def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_step: bool) -> OrderActions:
@@ -45,7 +46,7 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
         (edit, can_edit),
         (Button("address_form", "Change address", target), is_unshipped),
         (Button("hold_form", "Hold", target), is_unshipped),
-        (Button("cancel_form", "Cancel order", target), is_unshipped),
+        (Button("cancel_form", "Cancel order or items", target), is_unshipped),
     )
     has_problems = has_failed_step or bool(problems)
     if order.unpaid:
@@ -59,7 +60,10 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
     others = [button for button, is_possible in candidates if is_possible and not (main and main.route == button.route)]
     advised = _first_step(problems[0].actions) if problems and not (main or has_failed_step) else None
     refund_is_main = not (main or has_problems or is_held)
-    return OrderActions(main, advised, others, list(_refunds(order)), refund_is_main)
+    refunds = list(_refunds(order))
+    has_paid = bool(order.summary.captured or order.paid_at_checkout or view.placed.settled or view.returns.link)
+    is_uncharged = is_unshipped and not (has_paid or refunds)
+    return OrderActions(main, advised, others, refunds, refund_is_main, is_uncharged)
 
 
 def cancellable_units(view: OrderView) -> Counter[int]:

@@ -20,6 +20,7 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
+from orderwright.entrypoints.web.dashboard.orders import current_total
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -63,6 +64,7 @@ def index(context: RequestContext) -> Page:
     tab = next((title for title, own in TABS.items() if own and own.items() <= params.items()), "All")
     data = {
         "orders": orders,
+        "totals": _reduced_totals(context, [order.summary for order in orders]),
         "params": params,
         "statuses": order_statuses,
         "tabs": TABS,
@@ -80,6 +82,13 @@ def index(context: RequestContext) -> Page:
         "behind_s": queries.pipeline.behind_s(),
     }
     return Page("orders.html", data, 409 if errors else 200)
+
+
+def _reduced_totals(context: RequestContext, orders: list[OrderSummary]) -> dict[str, int]:
+    """Return the totals of the partly cancelled orders. The read model lacks the prices, so this reads their events."""
+    reduced = [order.order_id for order in orders if 0 < order.units_cancelled < order.units]
+    load = context.services.handler.load_order
+    return {order_id: current_total(load(parse_id(order_id)).view) for order_id in reduced}
 
 
 def export(context: RequestContext) -> Response:

@@ -7,7 +7,7 @@ The story leaves out requests, plans and bookkeeping, and contains no personal d
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, tzinfo
+from datetime import datetime, timedelta, tzinfo
 from importlib.resources import files
 from itertools import groupby
 from string import Formatter
@@ -49,13 +49,13 @@ class Sentence(NamedTuple):
     text: str
 
 
-def tell_story(view: OrderView, history: Sequence[RecordedEvent], zone: tzinfo) -> list[Sentence]:
-    """Return the sentences, oldest first."""
+def tell_story(view: OrderView, history: Sequence[RecordedEvent], zone: tzinfo, timeout: timedelta) -> list[Sentence]:
+    """Return the sentences, oldest first. After `timeout`, a worker may assume that a parcel was delivered."""
     lines = list(view.placed.lines_by_number().values())
     for edit in view.order.edits:
         lines += edit.request.ordered_lines()
     names = {line.sku: line.name for line in lines if line.name}
-    return list(_Story(view=view, zone=zone, names=names).tell(history))
+    return list(_Story(view=view, zone=zone, names=names, timeout=timeout).tell(history))
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,6 +65,7 @@ class _Story(Formatter):
     view: OrderView
     zone: tzinfo
     names: Mapping[str, str]
+    timeout: timedelta
 
     def tell(self, history: Sequence[RecordedEvent]) -> Iterator[Sentence]:
         prepayments = {item.event.taken for item in history if isinstance(item.event, payments.Authorized)} - {""}
@@ -94,7 +95,7 @@ class _Story(Formatter):
                 return _departure(event, parcel, is_recorded=is_manual or RecoveryChecked in kinds)
             case parcels.Delivered() if parcel and parcels.HandedOver in kinds and not _is_carried(parcel):
                 return ""
-            case parcels.Delivered() if parcel and not is_manual and _may_be_assumed_delivered(parcel):
+            case parcels.Delivered() if parcel and not is_manual and _may_be_assumed(event, parcel, self.timeout):
                 return "Delivered.unconfirmed"
             case StepDiscarded() if recorded.meta.command_id.startswith("conclude:"):
                 return "StepDiscarded.resolved"
@@ -206,10 +207,11 @@ def _is_carried(parcel: parcels.Fulfillment) -> bool:
     return bool(parcel.created and parcel.created.warehouse) and not parcel.is_pickup()
 
 
-def _may_be_assumed_delivered(parcel: parcels.Fulfillment) -> bool:
+def _may_be_assumed(delivery: parcels.Delivered, parcel: parcels.Fulfillment, timeout: timedelta) -> bool:
     """Return whether a worker may have recorded the delivery after a timeout, without a report from the carrier."""
     was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
-    return was_relabeled or not (parcel.followed and parcel.tracking)
+    is_overdue = parcel.left_at is not None and delivery.at >= parcel.left_at + timeout
+    return (was_relabeled and is_overdue) or not (parcel.followed and parcel.tracking)
 
 
 def _person(recorded: RecordedEvent) -> str:

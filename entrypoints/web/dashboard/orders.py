@@ -36,6 +36,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.order.events import CancelReason, HoldReason
+from orderwright.domain.order.prices import kept_units, totals
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
@@ -66,7 +67,7 @@ from orderwright.entrypoints.web.dashboard.timeline import timeline
 
 MAX_DEAD_LETTERS = 10
 EXTERNAL_EVENTS = {
-    "CapturedExternally": "Capture",
+    "CapturedExternally": "Charge",
     "VoidedExternally": "Void",
     "RefundedExternally": "Refund",
     "ExternalRefundFailed": "Failed refund",
@@ -96,6 +97,8 @@ def show(context: RequestContext, order_id: str) -> Page:
     dead_letters = [] if as_of else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
     problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
     texts, gift_message = order_texts(view, queries.pick_list.keys())
+    history = [event.recorded for event in order.events]
+    timeout = context.services.handler.policy.unheard_of
     data = {
         "order": order.summary,
         "detail": order,
@@ -116,11 +119,12 @@ def show(context: RequestContext, order_id: str) -> Page:
         "edited_out": _edited_out(view),
         "amounts": _line_amounts(order),
         "breakdown": _edited_breakdown(order),
+        "total": current_total(view),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
-        "story": tell_story(named, [event.recorded for event in order.events], context.services.runtime.settings.zone),
+        "story": tell_story(named, history, context.services.runtime.settings.zone, timeout),
         "revealed": revealed,
         "customer": order.person if revealed else None,
         "customer_page": customer_page_state(context, view.order_id),
@@ -196,6 +200,14 @@ def price_breakdown(placed: OrderPlaced) -> list[tuple[str, int]]:
     return [("Subtotal", subtotal), *charges, *adjustments]
 
 
+def current_total(view: OrderView) -> int:
+    """Return the total without cancelled units, as on the customer's page. A cancelled order keeps its last total."""
+    is_partly_cancelled = view.order.cancelled and kept_units(view.placed, view.order.cancelled)
+    if is_partly_cancelled and not view.is_free_replacement():
+        return totals(view.placed, view.order.cancelled).total
+    return view.placed.total.amount
+
+
 def _edited_out(view: OrderView) -> Counter[int]:
     return by_line(as_ordered(view.placed.bundles, view.order.edited_out))
 
@@ -223,6 +235,8 @@ def _edited_breakdown(order: OrderDetail) -> list[tuple[str, int]]:
     if rest := placed.total.amount - sum(amount for _, amount in rows):
         parts = " and ".join(name for name in ("tax", "discount") if getattr(placed, name))
         rows.append((f"Change in {parts}" if parts else "Rounding", rest))
+    if cancelled := placed.total.amount - current_total(order.view):
+        rows.append(("Cancelled", -cancelled))
     return rows
 
 

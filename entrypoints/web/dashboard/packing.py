@@ -143,7 +143,7 @@ def _scan(context: RequestContext, box: _Box | None, code: str) -> tuple[_Box | 
         stays = box and parcel and parcel.packed and not parcel.has_left()
         return _open(context, *slip), f"{box.name} was put aside, and has not shipped." if box and stays else ""
     if box is None:
-        raise CommandRefused(f"{code} is not a packing slip; scan the slip first")
+        raise CommandRefused(f"{code} is not a packing slip; scan the slip first (an order number does not work)")
     return box, _scan_item(context, box, code)
 
 
@@ -183,11 +183,26 @@ def _identify(context: RequestContext, box: _Box, code: str) -> tuple[str, int]:
     if len(skus) > 1:
         raise CommandRefused(f"{code} could be {' or '.join(skus)}; type the SKU, and have the product data corrected")
     sku = skus[0] if skus else code
-    if skus and sku in {decode_id(units.sku) for units in box.view.fulfillments[box.number].units}:
+    contents = {decode_id(units.sku) for units in box.view.fulfillments[box.number].units}
+    if skus and sku in contents:
         return sku, quantity
     if sku in {decode_id(bundle.line.sku) for bundle in placed.bundles}:
         raise CommandRefused(f"{sku} is a bundle; scan each of its components")
+    if not skus:
+        _explain_typing_error(box, code, contents)
     raise CommandRefused(f"wrong item; {sku} does not belong in this parcel")
+
+
+def _explain_typing_error(box: _Box, code: str, contents: set[str]) -> None:
+    """Raise `CommandRefused` if a code that matches no product looks mistyped. It never counts as an item."""
+    if code == box.order_id:
+        raise CommandRefused(f"{code} is the order number; scan an item")
+    if re.fullmatch(r"[0-9]+\*", code):
+        raise CommandRefused(f"{code} is only a quantity; type it and then scan the item, without Enter in between")
+    match = _WITH_QUANTITY.fullmatch(code)
+    typed = match[2] if match else code
+    if similar := sorted(sku for sku in contents if sku.casefold() == typed.casefold()):
+        raise CommandRefused(f"{typed} differs from {' and '.join(similar)} in upper and lower case; check the SKU")
 
 
 def _contents_changed(box: _Box) -> bool:

@@ -87,7 +87,7 @@ def receive(context: RequestContext) -> ViewResult:
         return stock_lines.StockLines(context, create, subject, action).confirm("Stock received.")
     command = create(*stock_item(context))
     repeat = CommandRefused(
-        "these units were already received under this delivery ID; if more have arrived, enter a new part ID",
+        "these units were already received under this delivery ID; if more have arrived, enter their delivery note number",
         field="part",
     )
     return confirm_change(context, command, f"Delivery {command.delivery}", "Stock received.", repeat)

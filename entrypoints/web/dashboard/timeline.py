@@ -26,6 +26,7 @@ _CALL_EVENTS = (
     *(ReturnLabelCallStarted, ReturnLabelCallNotDone),
 )
 """The events whose summary quotes an idempotency key."""
+_EMAIL_SENT = "Email sent"
 
 
 class Row(NamedTuple):
@@ -40,6 +41,7 @@ class Row(NamedTuple):
 def timeline(order: OrderDetail) -> Iterator[Row]:
     """Yield one row per event, oldest first. A request and its result share an idempotency key."""
     started: dict[str, datetime] = {}
+    emails: set[str] = set()  # the IDs of the commands that sent one
     previous = order.events[0].recorded.recorded_at
     for event in order.events:
         at, key = event.recorded.recorded_at, event.data.get("key", "")
@@ -50,7 +52,12 @@ def timeline(order: OrderDetail) -> Iterator[Row]:
         if key and event.type.endswith("Started"):
             started[key] = at
         previous = at
-        yield Row(event, *_describe(order.view, event), duration)
+        title, description = _describe(order.view, event)
+        if title == _EMAIL_SENT:
+            if event.recorded.meta.command_id in emails:
+                title = "Included in the label's email"
+            emails.add(event.recorded.meta.command_id)
+        yield Row(event, title, description, duration)
 
 
 def _format(duration: timedelta) -> str:
@@ -101,7 +108,7 @@ def _describe_call(event: object) -> str:
 def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
     if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
         email, code = email_description(event.part, event.ordinal), event.unsent_reason()
-        return ("Email not sent", f"{email} ({status(code)})") if code else ("Email sent", email)
+        return ("Email not sent", f"{email} ({status(code)})") if code else (_EMAIL_SENT, email)
     if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
         return "Label not scanned", event.summary()
     job = describe_job(view, JobKey(view.order_id, event.step, event.part, event.ordinal))

@@ -134,6 +134,7 @@ class EmailRenderer:
         self, name: str, values: Mapping[str, object], details: EmailDetails, language: str, locale_: Locale
     ) -> RenderedEmail:
         brand = self._brand
+        fee = details.return_fee
         values = {
             **values,
             "email": name,
@@ -145,6 +146,7 @@ class EmailRenderer:
             "totals": details.totals if details.currency else None,
             "money": lambda minor_units: amount(minor_units, details.currency, locale_),
             "one_line": template_context.one_line,
+            "return_fee": amount(fee.amount, fee.currency, locale_) if fee else "",
             "includes_approval": details.approval == "is_unsent",
         }
         text = self._branded.get_template("email.txt").render(values)

@@ -64,7 +64,7 @@ def do(shop, command, actor="web:ada"):
 
 def story(shop, history=None):
     history = history or sorted(shop.store.read_orders(["o1"]), key=lambda recorded: recorded.position)
-    sentences = order_story.tell_story(shop.view("o1"), history, BERLIN)
+    sentences = order_story.tell_story(shop.view("o1"), history, BERLIN, shop.handler.policy.unheard_of)
     return [f"{sentence.actor} {sentence.text}." for sentence in sentences]
 
 
@@ -98,6 +98,15 @@ def test_an_order_with_a_return_takes_ten_sentences(shop):
     ]
 
 
+def test_a_relabeled_parcel_counts_as_delivered_by_the_carrier_until_a_worker_may_have_assumed_it(shop):
+    view = shop.view("o1")
+    parcel = replace(view.fulfillments[1], label_refunds=1, left_at=NOON, tracking="T1", followed=True)
+    assert parcel.created.sender == "person"
+    timeout = shop.handler.policy.unheard_of
+    deliveries = [parcels.Delivered(at=NOON + timeout * share) for share in (0.99, 1)]
+    assert [order_story._may_be_assumed(event, parcel, timeout) for event in deliveries] == [False, True]
+
+
 def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_zone(shop):
     until = LATER.replace(year=2100, month=1, day=1, hour=23)
     do(shop, c.HoldOrder("o1", reason=HoldReason.INCORRECT_ADDRESS, until=until, note="Ada Byron moved"))
@@ -113,8 +122,8 @@ def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_z
         "ada released the hold for legal.",
         "support desk requested edit 1, removing 1 × Cup, {blue} *.",
         "Orderwright applied edit 1, for a new total of €41.65.",
-        "The shop asked to cancel the order (reason: customer).",
-        "Orderwright cancelled 2 × Cup, {blue} * and 1 × Teapot (reason: customer).",
+        "The shop asked to cancel the order (reason: the customer's request).",
+        "Orderwright cancelled 2 × Cup, {blue} * and 1 × Teapot (reason: the customer's request).",
         "Orderwright cancelled parcel 1.",
         "The payment provider released €44.99 of the approved payment.",
     ]

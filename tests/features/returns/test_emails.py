@@ -2,6 +2,7 @@
 
 import json
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -9,6 +10,7 @@ from orderwright import commands as c
 from orderwright.domain.outside import Pending, Refused
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
+from orderwright.entrypoints.web.dashboard.timeline import timeline
 from tests.kit.emails import html_of, mail_server_of, text_of
 
 HOME = Address(name="Test Customer", street="Weg 2", postal_code="53111", city="Bonn", country="DE")
@@ -71,6 +73,22 @@ def test_the_approval_and_the_label_are_one_email(stocked, inbox):
     stocked.do(c.ApproveReturn("o1", number=1))
     assert (summary(inbox), list(stocked.store.runs())) == ([(APPROVED, 1)], [])
     assert "Rücksendenummer 1" in text_of(inbox[0])
+    history = sorted(stocked.store.read_orders(["o1"]), key=lambda recorded: recorded.position)
+    events = [
+        SimpleNamespace(recorded=recorded, type=type(recorded.event).__name__, summary="", data={})
+        for recorded in history[-2:]
+    ]
+    rows = timeline(SimpleNamespace(events=events, view=stocked.view("o1")))
+    assert [row.title for row in rows] == ["Email sent", "Included in the label's email"]
+
+
+def test_only_the_refund_of_the_return_names_its_fee(stocked, inbox):
+    stocked.do(c.CreateReturn("o1", lines={2: 1}))
+    stocked.do(c.ReceiveReturn("o1", number=1, restock=True, resolution="refund", fee=250))
+    stocked.do(c.RefundOrder("o1", lines={1: 1}))
+    with_fee, without_fee = (text_of(email) for email in inbox if "Erstattung" in email["Subject"])
+    assert "Rücksendegebühr von 2,50\xa0€" in with_fee
+    assert "gebühr" not in without_fee
 
 
 def test_a_label_without_a_file_needs_attention_and_the_approval_is_sent_alone(stocked, inbox):

@@ -71,7 +71,7 @@ class Browser:
         """Fill in and post the form whose action starts with `action`. Page `path` must contain it or link to it."""
         page = self.page(path)
         if not any((form.get("action") or "").startswith(action) for form, _ in page.forms):
-            [link] = {link for link in page.links if link.startswith(action)}
+            [link] = {link.removesuffix("?scope=lines") for link in page.links if link.startswith(action)}
             page = self.page(link)
         [(form, values)] = [entry for entry in page.forms if (entry[0].get("action") or "").startswith(action)]
         return self.post(form["action"] or "", {**values, **fields})

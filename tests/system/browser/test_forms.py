@@ -34,7 +34,7 @@ def confirm_contents(user):
 def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     order_id, before = f"HURRY-{javascript}", shop.on_hand("TEA")
     shop.process_orders(order_id, **TWO_TEAS)
-    open_form(user, order_id, "Cancel order")
+    open_form(user, order_id, "Cancel order or items")
     user.fill("1" + Keys.ENTER, "of 2")  # "All unshipped units" is preselected
     if not javascript:
         assert user.invalid_field() == (
@@ -50,7 +50,7 @@ def test_cancel_one_unit_then_ship_and_refund_twenty(shop, user, javascript):
     user.click_button("Mark shipped", beside=order_id)
     confirm_contents(user)
     assert shop.ledger("captures", order_id) == []
-    user.confirm(f"Ship 1 {TIMES} TEA and capture €25.00")
+    user.confirm(f"Ship 1 {TIMES} TEA and charge €25.00")
     assert (shop.ledger("captures", order_id), shop.on_hand("TEA")) == ([2500], before - 1)
 
     open_form(user, order_id, "Refund without a return")
@@ -96,7 +96,7 @@ def test_stock_is_received_and_adjusted(shop, user):
 
 def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     shop.process_orders("GIFT", settled=[{"by": "gift card", "amount": 2000}], **TWO_TEAS)
-    open_form(user, "GIFT", "Cancel order")
+    open_form(user, "GIFT", "Cancel order or items")
     user.click_button("Review")
     user.click_button("Confirm")
     user.wait_for_text("Owed to the customer")
@@ -125,7 +125,7 @@ def test_redirected_parcel_is_lost_and_dismissed_without_a_refund(shop, user):
     user.click_link("Partial or other carrier")
     user.fill("UPS", "Carrier")
     user.fill("1Z999" + Keys.ENTER, "Tracking number")
-    user.confirm(f"Ship 2 {TIMES} TEA and capture €5.00")
+    user.confirm(f"Ship 2 {TIMES} TEA and charge €5.00")
     open_form(user, "MOVED", "Update delivery status")
     user.check("Lost")
     user.click_button("Review")
@@ -153,7 +153,7 @@ def test_order_id_with_dot_segments_never_leads_to_another_order(shop, user):
     shop.process_orders("W-9", "a/../W-9")
     user.click_link("Orders")
     user.click_link("a/../W-9")
-    user.choose("Cancel order")
+    user.choose("Cancel order or items")
     user.click_button("Review")
     user.confirm(f"Cancel 2 {TIMES} TEA and release €5.00")
     assert "Order a/../W-9" in user.text()
@@ -188,7 +188,7 @@ def test_a_size_is_swapped_on_an_order_that_is_on_the_pick_list(shop, user):
     user.wait_for_text("Parcel 1 of this order was cancelled")
     assert (user.evaluate("lowContrastText(4.5)"), user.evaluate("horizontalOverflow()")) == ([], [])
     confirm_contents(user)
-    user.confirm(f"Ship 1 {TIMES} SHIRT-L and capture €25.00")
+    user.confirm(f"Ship 1 {TIMES} SHIRT-L and charge €25.00")
     ledger = [shop.ledger(table, "SIZE") for table in ("authorizations", "captures", "voids", "refunds")]
     assert (ledger, shop.on_hand("SHIRT-M"), shop.on_hand("SHIRT-L")) == ([[2500], [2500], [], []], 10, 9)
 
@@ -203,7 +203,7 @@ def test_filtered_parcels_are_selected_and_shipped_with_one_confirmation(shop, u
     user.wait_for_text("SKU: vase")
     user.browser.find_element("css selector", "[data-select-all]").click()
     user.click_button("Ship selected\N{NO-BREAK SPACE}(2)")
-    user.wait_for_text("Ship 2 parcels", "Capture €10.00")
+    user.wait_for_text("Ship 2 parcels", "Charge €10.00")
     user.click_button("Confirm")
     user.wait_for_text("Shipped 2 parcels.", "No parcels match these filters.")
     assert [shop.ledger("captures", order_id) for order_id in ("BATCH-1", "BATCH-2")] == [[500], [500]]

@@ -28,10 +28,10 @@ def read_barcodes(user):
     return barcodes
 
 
-def printed_pages(user, title):
+def printed_pages(user, title, button="Print"):
     """Print the document, and return the text of each sheet."""
     user.wait_for_text(title)
-    user.button("Print")
+    user.button(button)
     pdf = user.browser.execute_cdp_cmd("Page.printToPDF", {"preferCSSPageSize": True})["data"]
     return [page.extract_text() for page in PdfReader(BytesIO(b64decode(pdf))).pages]
 
@@ -46,6 +46,8 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     shop.process_orders(*ORDER_IDS)
     shop.process_orders("PICKUP-1", service="pick-up")
     user.click_link("Warehouse")
+    [pick_list] = printed_pages(user, "Pick list", button="Print this page")
+    assert "order items units service" in " ".join(pick_list.lower().replace("↑", "").split())
     user.click_button("Packing slips")
     barcodes = read_barcodes(user)
     assert len(printed_pages(user, "Packing slips")) == 4
@@ -80,7 +82,7 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     tracking = user.browser.find_element(By.CSS_SELECTOR, ".dialog > .muted").text.split()[-1]
     assert tracking in label
     user.click_button("Mark shipped")
-    user.confirm(f"Ship 2 {TIMES} TEA and capture €5.00")
+    user.confirm(f"Ship 2 {TIMES} TEA and charge €5.00")
     assert (shop.on_hand("TEA"), shop.ledger("captures", "#2026/7")) == (98, [500])
     scan(user, barcodes["#2026/7"])
     user.wait_for_text("This parcel has already shipped")
@@ -101,6 +103,6 @@ def test_pick_print_scan_ship_return_and_refund(shop, user):
     user.check("Refund")
     user.click_button("Review")
     user.click_button("Confirm")
-    user.wait_for_text("Effect:", "refund €2.50")
+    user.wait_for_text("Summary:", "refund €2.50")
     assert (shop.on_hand("TEA"), shop.ledger("refunds", "#2026/7")) == (99, [250])
     assert shop.rows("SELECT who FROM web_openings WHERE what = 'label of return 1 of order #2026/7'") == [("web",)]

@@ -40,7 +40,7 @@
     form.ariaBusy = "true";
     for (; queue.length; queue.shift()) {
       while (!await send(queue[0]).catch(() => false)) {
-        show(`Waiting for the server, with ${queue.length} scan(s) or key(s) to send. If you were signed out, sign in again in another tab. Reloading discards the scans.`);
+        show(`Waiting for the server, with ${queue.length} ${queue.length === 1 ? "entry" : "entries"} to send. If you were signed out, sign in again in another tab. Reloading discards the scans.`);
         await new Promise((resolve) => setTimeout(resolve, RETRY_INTERVAL_MS));
         show("");
       }

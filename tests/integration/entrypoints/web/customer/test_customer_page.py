@@ -150,6 +150,9 @@ def test_the_postal_code_guards_the_address_and_the_actions(site):
     assert all("does not match" in elsewhere.unlock("E1 6AN") for _ in range(3))
     assert "too many attempts" in elsewhere.unlock("E1 6AN")
     assert "too many attempts" in elsewhere.unlock()
+    reloaded = site.visit("A-1")
+    assert "too many attempts" in reloaded.get()
+    assert 'name="postal_code"' not in reloaded.response.text
     assert "Too many requests" in elsewhere.get()
     proxied = {"headers": {"X-Forwarded-For": "192.0.2.1"}, "environ_base": {"REMOTE_ADDR": "127.0.0.1"}}
     assert "Order A-1" in elsewhere.get(**proxied)
@@ -358,3 +361,10 @@ def test_all_texts_are_translated():
     templates = Path(customer.__file__).with_name("templates")
     english, german = (tomllib.loads((templates / name).read_text("utf-8")) for name in ("en.toml", "de.toml"))
     assert english.keys() == german.keys()
+
+
+def test_a_completed_return_names_its_fee(site):
+    visitor = site.submit("A-1")
+    site.pipeline.client.execute(c.CreateReturn("A-1", lines={1: 1}))
+    site.pipeline.client.execute(c.ReceiveReturn("A-1", number=1, restock=True, resolution="refund", fee=250))
+    assert "We have deducted a return fee of €2.50 from the refund." in visitor.get()

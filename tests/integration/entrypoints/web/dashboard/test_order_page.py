@@ -1,10 +1,12 @@
 """What the order page and the order list tell staff, and which actions they offer, in each state of an order."""
 
+import json
 import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from psycopg.sql import SQL
+from typer.testing import CliRunner
 
 from orderwright import commands as c
 from orderwright.application.ports.store import AppendRequest, Meta
@@ -15,6 +17,7 @@ from orderwright.domain.payment import Disputed
 from orderwright.domain.process.core.events import RecoveryChecked
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.dashboard.formatting import day
@@ -104,6 +107,31 @@ def staff(request):
 
 def text(html):
     return " ".join(ParsedPage(html).text.replace("\N{MULTIPLICATION SIGN}", "x").split())
+
+
+def test_units_of_an_uncharged_order_are_cancelled_from_a_hint_and_leave_the_total(staff):
+    staff.order("o1", CUP)
+    assert "Nothing is charged yet, so there is nothing to refund." in text(staff.html())
+    [link] = [link for link in ParsedPage(staff.html()).links if "scope=lines" in link]
+    form = staff.browser.get(link).text
+    assert re.findall(r'value="(\w+)" checked', form) == ["lines"]
+    assert "The shop's decision" in text(form)
+
+    staff.do(c.CancelOrder("o1", lines={1: 1}))
+    staff.do(c.ShipParcel("o1", parcel=1))
+    page = text(staff.html())
+    assert re.search("paid in transit €14.99 .*Cancelled ?-€10.00 ?Total ?€14.99 .*Net paid €14.99", page)
+    assert "nothing to refund" not in page
+    assert "€14.99" in staff.rows("/orders")[0]
+
+
+def test_the_cli_marks_waiting_and_cancelled_units_but_keeps_its_json(staff, monkeypatch):
+    monkeypatch.setattr("orderwright.application.diagnostics.logs.configure", lambda **_: None)
+    staff.order("o1", CUP, POT)
+    staff.do(c.CancelOrder("o1", lines={1: 1}))
+    shown = CliRunner().invoke(app, ["orders", "show", "o1", "-o", "table"]).stdout
+    assert re.search(r"Cup +1 cancelled\s.*Teapot +1 waiting for stock", shown)
+    assert "state" not in json.loads(CliRunner().invoke(app, ["orders", "show", "o1", "--json"]).stdout)["lines"][0]
 
 
 def test_a_normal_order_has_one_main_action_and_no_warning_at_any_stage(staff):

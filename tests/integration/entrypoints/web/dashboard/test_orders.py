@@ -258,7 +258,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
-    assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle €44.99." in admin.follow(
+    assert "Recorded as paid elsewhere. Summary: Mark as paid elsewhere and settle €44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
@@ -329,7 +329,7 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     stored = [("payment-o1", event) for event in events]
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Net paid €39.99 Capture at provider €44.99 Refund at provider €5.00" in page
+    assert "Net paid €39.99 Charge at provider €44.99 Refund at provider €5.00" in page
 
 
 def test_releasing_a_refunded_order_needs_confirmation(shop, admin):

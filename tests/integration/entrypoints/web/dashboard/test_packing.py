@@ -99,6 +99,10 @@ def test_each_code_is_counted_or_refused(packer, shop):
     for code, expected in (
         ("0036000291452", f"Scanned 1 {TIMES} cup"),
         ("jug", "Refused: wrong item"),
+        ("CUP", "Refused: CUP differs from cup in upper and lower case"),
+        ("2*Cup", "Refused: Cup differs from cup in upper and lower case"),
+        ("o1", "Refused: o1 is the order number"),
+        ("2*", "Refused: 2* is only a quantity"),
         ("set", "Refused: set is a bundle"),
         ("4006381333931", "could be lid or pot"),
         (other, "finish this parcel first"),

@@ -62,10 +62,13 @@ def test_an_unknown_sku_is_named_at_its_field_and_only_its_accepted_spelling_pas
     accepted = {"accepted:line_1_sku": "tee-navy-s"}
     assert admin.confirm(refused, line_1_sku="tee-navy-x", **accepted).status_code == 409
 
-    review = admin.confirm(refused, **accepted)
+    unnamed = admin.confirm(refused, **accepted)
+    assert (unnamed.status_code, "tee-navy-s has no name yet" in text(unnamed)) == (409, True)
+    assert "<details open><summary>Swap options" in unnamed.text
+    review = admin.confirm(unnamed, line_1_name="Small tee")
     review = admin.confirm(admin.confirm(review, edit="1"))  # the box stays checked
     admin.follow(admin.confirm(review))
-    assert [(line.sku, line.name) for line in shop.view("o1").order.editing.lines] == [("tee-navy-s", "")]
+    assert [(line.sku, line.name) for line in shop.view("o1").order.editing.lines] == [("tee-navy-s", "Small tee")]
 
 
 def test_a_program_that_posts_the_released_fields_can_still_receive_a_new_sku(shop, admin):

@@ -108,13 +108,13 @@ def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, da
     catch_up(database)
     assert "overdue" in staff.page("/stock/incoming").text
     review = act("change-incoming", quantity="12", date=LATER)
-    assert f"This replaces the 10 unit(s) that are expected on {EARLIER_SHOWN}" in text(review)
+    assert f"This replaces the 10 units that are expected on {EARLIER_SHOWN}" in text(review)
     staff.follow(staff.confirm(review))
     assert "Add 12 x cup at north, leaving none outstanding" in text(act("receive"))
     assert "overdue" not in staff.page("/stock/incoming").text
 
     staff.follow(staff.confirm(act("receive", quantity="4")))
-    assert "if more have arrived, enter a new part ID" in text(act("receive", quantity="4"))
+    assert "if more have arrived, enter their delivery note number" in text(act("receive", quantity="4"))
     assert "leaving 4 outstanding" in staff.follow(staff.confirm(act("receive", quantity="4", part="2")))
     assert "Stop expecting cup at north" in staff.follow(staff.confirm(act("cancel-incoming")))
     assert (shop.stock().on_hand, dict(shop.stock().incoming)) == (58, {})
