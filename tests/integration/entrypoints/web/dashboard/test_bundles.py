@@ -53,7 +53,7 @@ def test_forms_offer_single_components_only_where_they_are_allowed(shop, staff):
     assert "2 x Tea set (set)" in text(review)
     staff.follow(staff.confirm(review))
     assert by_line(shop.view("o1").fulfillments[1].units) == {2: 2, 3: 4}
-    assert "of 2 set Tea set of 2 pot Teapot (single part of set)" in form(staff, "/order/o1", "/create-return/")
+    assert "of 2 Tea set set of 2 Teapot pot (single part of set)" in form(staff, "/order/o1", "/create-return/")
     staff.follow(staff.submit("/order/o1", "/create-return/", **{"line-1": "1"}))
     staff.follow(staff.submit("/order/o1", "/receive-return/"))
     assert "1 x Tea set set · 1 restocked" in text(staff.get("/order/o1"))
