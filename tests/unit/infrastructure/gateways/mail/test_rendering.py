@@ -117,6 +117,13 @@ def test_delay_email_states_the_expected_date_if_there_is_one(language: str, sho
     assert shown.split(maxsplit=1)[0] + " " not in render("order_delayed", {"lines": "1 x A"}, language=language).text
 
 
+@pytest.mark.parametrize(("language", "advice"), [("en", "contact us"), ("de", "kontaktieren Sie uns")])
+def test_delay_email_promises_no_cancellation(language: str, advice: str) -> None:
+    text = render("order_delayed", {"lines": "1 x A"}, language=language).text
+    assert advice in text
+    assert not any(word in text for word in ("cancel", "stornieren"))
+
+
 def test_shipping_email_links_to_the_tracking_page() -> None:
     pattern = "https://carrier.example/?id={tracking}"
     email = render("parcel_shipped", {"tracking": 'A&"1'}, tracking_url=pattern)
