@@ -179,12 +179,15 @@ def _compare_parcels(evidence: Evidence) -> Findings:
 
 
 def _compare_emails(evidence: Evidence) -> Findings:
-    sent = {re.sub(r":notify:restore-\d+:", ":notify:", row["key"]) for row in evidence.ledger_rows("mails")}
-    message_ids = {row["key"]: row["message_id"] for row in evidence.ledger_rows("mails")}
+    messages = {
+        (re.sub(r":notify:restore-\d+:", ":notify:", row["key"]), row["message_id"])
+        for row in evidence.ledger_rows("mails")
+    }
+    sent = {key for key, _ in messages}
     for event in evidence.of_type("StepSucceeded"):
         key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
         label_key = re.sub(r"(:notify:0:4\d{5})1$", r"\g<1>4", key)  # a return's approval can be in its label's email
-        if label_key != key and message_ids.get(label_key) == event.data["detail"]:
+        if label_key != key and (label_key, event.data["detail"]) in messages:
             continue
         if event.data["step"] == "notify" and key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
             yield event.order_id, f"{key} is recorded as sent but is not in the email service's ledger"
