@@ -1,5 +1,7 @@
 """The fulfillment aggregate (one parcel): read its events, its state, then its commands."""
 
+from types import ModuleType as _Module
+
 from orderwright.domain.fulfillment.commands import DECIDER as DECIDER
 from orderwright.domain.fulfillment.commands import Create as Create
 from orderwright.domain.fulfillment.commands import FulfillmentCommand as FulfillmentCommand
@@ -72,4 +74,9 @@ from orderwright.domain.fulfillment.picking import SplitOff as SplitOff
 from orderwright.domain.fulfillment.picking import StartPick as StartPick
 from orderwright.domain.fulfillment.picking import StartStandDown as StartStandDown
 from orderwright.domain.fulfillment.picking import WithdrawPick as WithdrawPick
+from orderwright.domain.fulfillment.state import Call as Call
 from orderwright.domain.fulfillment.state import Fulfillment as Fulfillment
+from orderwright.domain.fulfillment.state import evolve as evolve
+
+# A star import must not bind the submodules, whose names could shadow the importer's own.
+__all__ = [name for name, value in vars().items() if not (name.startswith("_") or isinstance(value, _Module))]

@@ -1,5 +1,7 @@
 """The order aggregate: read its events, its state, then its commands."""
 
+from types import ModuleType as _Module
+
 from orderwright.domain.order.commands import DECIDER as DECIDER
 from orderwright.domain.order.commands import CancelOpenLines as CancelOpenLines
 from orderwright.domain.order.commands import ChangePaymentToken as ChangePaymentToken
@@ -45,3 +47,6 @@ from orderwright.domain.order.events import ShippingPolicy as ShippingPolicy
 from orderwright.domain.order.state import Hold as Hold
 from orderwright.domain.order.state import Order as Order
 from orderwright.domain.order.state import evolve as evolve
+
+# A star import must not bind the submodules, whose names could shadow the importer's own.
+__all__ = [name for name, value in vars().items() if not (name.startswith("_") or isinstance(value, _Module))]

@@ -7,6 +7,7 @@ from orderwright.domain.returns.commands import RequestLabel as RequestLabel
 from orderwright.domain.returns.commands import ReturnCommand as ReturnCommand
 from orderwright.domain.returns.commands import Review as Review
 from orderwright.domain.returns.commands import Settle as Settle
+from orderwright.domain.returns.commands import decide as decide
 from orderwright.domain.returns.events import ClaimOpened as ClaimOpened
 from orderwright.domain.returns.events import EarlierRefunds as EarlierRefunds
 from orderwright.domain.returns.events import ParcelProblem as ParcelProblem
@@ -30,4 +31,5 @@ from orderwright.domain.returns.label import ReturnLabelRequested as ReturnLabel
 from orderwright.domain.returns.state import Return as Return
 from orderwright.domain.returns.state import Returns as Returns
 from orderwright.domain.returns.state import ReturnStatus as ReturnStatus
+from orderwright.domain.returns.state import evolve as evolve
 from orderwright.domain.returns.state import status_after as status_after

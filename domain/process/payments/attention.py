@@ -36,14 +36,14 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
 
 
 def dispute_items(view: OrderView) -> Iterator[Item]:
-    for number, dispute in enumerate(view.payment.disputes.values(), 1):
+    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
         if dispute.lost is None:
             key = f"dispute-{number}-appeal-{dispute.appeals}" if dispute.appeals else f"dispute-{number}"
             yield Item(
                 kind=Kind.DISPUTE,
                 key=key,
                 tag="disputed",
-                problem=f"The customer disputes {format_money(dispute.amount)}",
+                problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
                 action="Respond at the payment provider before its deadline, then dismiss this item.",
                 actions=(dismiss_action(view, key),),
                 amount=dispute.amount,

@@ -163,7 +163,8 @@ def ship_first_order(sandbox):
     staff = Browser(over_https(sandbox), host=STAFF)
     signed_in = staff.sign_in("ada", PASSWORD)
     assert "Secure" in signed_in.headers["Set-Cookie"]
-    staff.follow(staff.submit("/stock", "/stock/receive", sku="CUP-BLUE", quantity="10", delivery="first"))
+    receipt = {"sku": "CUP-BLUE", "accepted:sku": "CUP-BLUE", "quantity": "10", "delivery": "first"}
+    staff.follow(staff.submit("/stock", "/stock/receive", **receipt))
     checkout = "-d amount=2480 -d currency=usd -d payment_method=pm_card_visa -d confirm=true -d capture_method=manual"
     payment = json.loads(sandbox.run_script(f"{STRIPE} {checkout}"))["id"]
     assert "WEB-1" in sandbox.run_script(GUIDE.blocks("sh")[-1].replace("YOUR-PAYMENT", payment))

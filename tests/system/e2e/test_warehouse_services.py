@@ -73,7 +73,7 @@ def test_staff_a_logistics_provider_and_a_supplier_work_independently(program, s
         release = PAGE.span("orderwright orders release").replace("WEB-2001", "P-0")
         assert program.call(*release.split()[1:]).code == 0
         await_that(lambda: count(simulator, "captures") == 1, within_s=60)
-        await_that(lambda: "Northpost NP-" in program.call("orders", "show", "P-0").out)
+        await_that(lambda: "Northpost NP-" in program.call("orders", "show", "P-0", "--all").out)
         assert (count(printer, "picks"), count(simulator, "labels"), listed()) == (1, 2, ["HOME-1"])
         assert {row["warehouse"] for row in program.call("stock", "show", "--json").json()} == {"MAIN", "LOGISTICS"}
         assert [program.call(*command).code for command in (["reconcile"], ["replay", "--verify"])] == [0, 0]

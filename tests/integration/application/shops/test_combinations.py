@@ -375,7 +375,7 @@ def test_the_advice_resolves_an_order_that_was_shipped_in_the_shop_before_it_was
     shop.fake.ship(order, "DHL1")
     shop.settle()
     [item] = shop.items(order)
-    assert ("orders cancel" in item.command, "stock adjust" in item.action) == (True, True)
+    assert ("orders cancel" in item.command, "write them off" in item.action) == (True, True)
     shop.execute(CancelOrder, order)
     shop.pipeline.client.execute(AdjustStock("MAIN", "CUP", -2, reason="shipped in the shop"), key="1")
     [item] = shop.items(order)

@@ -37,7 +37,7 @@ def outstanding(shop, warehouse="north"):
 def test_partial_deliveries_reduce_the_expected_units_once_each(shop):
     expect(shop, 10)
     assert [receive(shop, 4, part).status for part in ("", "", "2", "2")] == ["applied", "duplicate"] * 2
-    with pytest.raises(c.KeyConflict, match="new `part`"):
+    with pytest.raises(c.KeyConflict, match="with a new part"):
         receive(shop, 2)
     assert (expect(shop, 10).status, outstanding(shop)) == ("no_change", {"po": 2})
     assert receive(shop, 3, "3").notice == "1 x cup arrived beyond the expected units"
