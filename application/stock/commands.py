@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from itertools import islice
 from typing import Self
 
@@ -24,6 +25,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.transfers import count_notice
 
 MAX_DELIVERY_ITEMS = 10_000
+SIMILAR_DELIVERY_AGE = timedelta(days=31)
 
 
 @dataclass(frozen=True)
@@ -162,6 +164,20 @@ class AdjustStock(StockQuantityCommand):
             f"was booked with {earlier.quantity} units before under this key, not {self.quantity}. Nothing was "
             "changed; book only the difference under a new idempotency key"
         )
+
+
+def similar_deliveries(receipts: Sequence[ReceiveStock], context: StockContext) -> list[str]:
+    """Return the IDs under which these SKUs were recently received, and that are other spellings of this one."""
+    name = receipts[0].delivery
+    store = context.store.stock
+    since = {receipt.stream(): context.now - SIMILAR_DELIVERY_AGE for receipt in receipts}
+    bookings = store.bookings(store.versions_before(since))
+    booked = {event.delivery for _, _, event in bookings if isinstance(event, stocks.StockReceived)}
+    return sorted(other for other in booked - {name} if _alphanumeric(other) == _alphanumeric(name))
+
+
+def _alphanumeric(delivery: str) -> str:
+    return "".join(filter(str.isalnum, delivery.casefold()))
 
 
 def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: StockContext) -> StockPlan:

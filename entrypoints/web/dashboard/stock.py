@@ -1,5 +1,7 @@
 """Dashboard views that list stock levels, and receive, adjust and count stock."""
 
+import csv
+import io
 from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
@@ -13,7 +15,7 @@ from orderwright.application.stock.commands import AdjustStock, ReceiveStock
 from orderwright.application.stock.count_stock import CountStock
 from orderwright.application.time_input import parse_time_of_day
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_number, required_reason
@@ -71,6 +73,7 @@ def change_form(name: str, context: RequestContext) -> Page:
         "zone": context.services.runtime.settings.zone,
         "limit": stock_lines.LIMIT,
         "max_bytes": stock_lines.MAX_BYTES,
+        "outstanding_lines": _outstanding_lines(context) if context.query_param("all") else "",
     }
     return Page(f"forms/{name}.html", data)
 
@@ -157,6 +160,19 @@ def stock_warning(context: RequestContext, command: StockCommand) -> str:
     is_known = levels and levels[0].known  # a backorder alone also creates a row
     new = formatting.verbatim(f"{command.sku} is new at {command.warehouse}: check its spelling.")
     return (f"On hand now: {levels[0].on_hand}." if is_known else new) + _warehouse_warning(context, command)
+
+
+def _outstanding_lines(context: RequestContext) -> str:
+    """Return the units that the linked delivery still has to bring to the linked warehouse, as pasted lines."""
+    rows = context.services.runtime.queries.stock.deliveries(
+        warehouse=validate_id(context.query_param("warehouse") or "", "warehouse"),
+        delivery=validate_id(context.query_param("delivery") or "", "delivery"),
+    )
+    text = io.StringIO()
+    writer = csv.writer(text, delimiter="\t", lineterminator="\n")
+    writer.writerow(("SKU", "Quantity"))
+    writer.writerows((row.sku, row.outstanding) for row in rows)
+    return text.getvalue()
 
 
 def _lines_warehouse(context: RequestContext) -> str:

@@ -14,9 +14,10 @@ from typing import cast
 
 from werkzeug.datastructures import ImmutableMultiDict
 
-from orderwright.application.commands.result import EffectChanged
+from orderwright.application.commands.result import SUMMARY_LINES, EffectChanged
 from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch, StockQuantityCommand
 from orderwright.application.files.text_files import MemoryFile, TextLines, UnreadableTextError
+from orderwright.application.stock.commands import ReceiveStock, similar_deliveries
 from orderwright.application.stock.count_batches import CountedSku, CountRun
 from orderwright.application.stock.count_file import CountFile
 from orderwright.application.stock.count_stock import CountStock
@@ -81,6 +82,7 @@ class StockLines:
     is_count: bool = False
     lines: list[Line] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+    similar_ids: Sequence[str] = ()
 
     def confirm(self, success: str) -> ViewResult:
         """Book the lines if their changes are the confirmed ones. Otherwise show the preview."""
@@ -177,6 +179,8 @@ class StockLines:
             line.change = changes.get(line.sku, 0)
             line.note = notes.get(line.sku, "")
             line.state = State.PENDING if line.change else State.REPEAT
+        if receipts := [command for command in new if isinstance(command, ReceiveStock)]:
+            self.similar_ids = similar_deliveries(receipts, stock)
         if len(new) < len(commands):
             self.warnings.append("a SKU is booked once per ID, so further units need a new ID")
         return partial(execute, expect=effect)
@@ -219,14 +223,19 @@ class StockLines:
         return sha256(ascii((self.subject, self.action, changes)).encode()).hexdigest()
 
     def _redirect(self, message: str) -> Redirect:
-        skipped = len(self._in(State.SKIPPED))
+        skipped = [line.sku for line in self._in(State.SKIPPED)]
+        if any(line.unknown and line.state is not State.SKIPPED for line in self.lines):
+            message += " New products can take a moment to appear."
         if skipped:
-            message += f" Skipped: {format_count(skipped, 'SKU')}."
+            more = f" and {len(skipped) - SUMMARY_LINES} more" if len(skipped) > SUMMARY_LINES else ""
+            message += f" Skipped: {', '.join(skipped[:SUMMARY_LINES])}{more}."
         return Redirect(message, "stock", {"warehouse": self.context.request.form["warehouse"]}, bool(skipped))
 
     def _page(self, outcome: str) -> Page:
         pending = self._in(State.PENDING)
         skus = [line.sku for line in self.lines]
+        form = self.context.request.form
+        can_add_skus = "new_skus" not in form and "destination" not in form  # a transfer needs existing stock
         is_interrupted = outcome == "interrupted"  # the database may still be unavailable
         data = {
             "outcome": outcome,
@@ -238,7 +247,9 @@ class StockLines:
             "totals": {state.value: len(self._in(state)) for state in State},
             "names": {} if is_interrupted else self.context.services.runtime.queries.products.names(skus),
             "warnings": self.warnings,
-            "fields": {**self.context.request.form.to_dict(), "confirmed": self._digest(pending)},
+            "similar_ids": self.similar_ids,
+            "offers_new_skus": can_add_skus and any(line.unknown for line in self.lines),
+            "fields": {**form.to_dict(), "confirmed": self._digest(pending)},
         }
         return Page("stock_lines.html", data, _STATUS.get(outcome, 200))
 

@@ -100,7 +100,9 @@ def test_an_unknown_sku_is_dismissed_from_the_home_page(shop, database, admin):
 def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, database, staff):
     def act(action, **fields):
         catch_up(database)
-        return staff.review("/stock/incoming", f"/stock/{action}", **fields)
+        links = staff.page("/stock/incoming").links
+        [form] = [link for link in links if link.startswith(f"/stock/{action}") and "all=1" not in link]
+        return staff.review(form, f"/stock/{action}", **fields)
 
     review = act("expect", **CUPS, quantity="10", delivery="PO 1/2", date=EARLIER)
     assert f"Expect 10 x cup at north on {EARLIER_SHOWN} in delivery PO 1/2" in text(review)

@@ -74,7 +74,7 @@ def test_a_pasted_delivery_shows_names_changes_and_skipped_lines_and_is_booked_o
     ):
         assert expected in text(preview)
     assert on_hand(shop) == (50, 10)
-    assert "Skipped: 2 SKUs" in staff.follow(staff.confirm(preview))
+    assert "Skipped: POT, pot." in staff.follow(staff.confirm(preview))
     assert "were not booked again" in staff.follow(staff.confirm(preview))
     assert (*on_hand(shop), shop.stock("POT").on_hand) == (55, 10, 0)
 
@@ -218,3 +218,28 @@ def test_a_corrected_count_says_that_it_keeps_its_time(staff):
     edited = staff.confirm(review(staff, "count", "cup 48", packed_included="yes"), edit="1")
     assert "If you have counted again since, enter the new time" in text(edited)
     assert "Leave the time empty if you have just counted" not in text(edited)
+
+
+def test_the_preview_warns_of_a_delivery_that_was_booked_under_another_spelling(staff):
+    staff.follow(staff.confirm(review(staff, "receive", "cup 4", delivery="DN-101")))
+    for spelling in ("dn-101", "DN 101", "DN/101"):
+        assert "already received under DN-101" in text(review(staff, "receive", "cup 4", delivery=spelling))
+    assert "already received under" not in text(review(staff, "receive", "cup 4", delivery="DN-102"))
+
+
+def test_new_skus_are_skipped_with_advice_or_shown_as_new(staff):
+    assert 'select "Add unknown SKUs as new products"' in text(review(staff, "receive", "lid 4", delivery="D1"))
+    assert "Add unknown" not in text(review(staff, "transfer", "lid 4", delivery="T1", destination="south"))
+    preview = review(staff, "receive", "lid 4", delivery="D1", new_skus="on")
+    assert "lid new 4 0 → 4" in text(preview)
+    assert "New products can take a moment to appear" in staff.follow(staff.confirm(preview))
+
+
+def test_a_whole_transfer_is_received_from_the_incoming_list(shop, database, staff):
+    staff.follow(staff.confirm(review(staff, "transfer", "cup 5\npot 1", delivery="T1", destination="south")))
+    catch_up(database)
+    [link] = {link for link in staff.page("/stock/incoming").links if "all=1" in link}
+    form = staff.get(link)
+    lines = form.text.partition("<textarea")[2].partition(">\n")[2].partition("</textarea>")[0]
+    staff.follow(staff.confirm(staff.confirm(form, lines=lines)))
+    assert (shop.stock("cup", "south").on_hand, shop.stock("pot", "south").on_hand) == (5, 1)
