@@ -4,7 +4,7 @@ The handler checks the idempotency key, applies the business rules, stores the n
 notifies the workers.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -50,6 +50,7 @@ class CommandHandler:
     policy: Policy
     warehouses: Sequence[str] = ()
     key_store: KeyStore | None = None
+    product_names: Callable[[set[str]], Mapping[str, str]] = lambda _skus: {}
 
     def execute(
         self, command: Command, *, actor: str, key: str = "", dry_run: bool = False, expect: Effect | None = None
@@ -106,6 +107,7 @@ class CommandHandler:
         # A repeated request must name the same orders as the first one, so it gets the order as it was then.
         if named := sorted(command.linked_orders(earlier.before if earlier else view)):
             linked |= {other.order_id: other for other in read_views(self.store, named)}
+        since = {} if earlier else command.bookings_since(view)
         context = CommandContext(
             now=self.now(),
             policy=self.policy,
@@ -116,7 +118,9 @@ class CommandHandler:
             warehouses=tuple(Warehouse(id=name) for name in self.warehouses),
             linked=linked,
             recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
+            product_names=self.product_names,
             history=history,
+            bookings=self.store.stock.bookings(self.store.stock.versions_before(since)) if since else (),
         )
         if earlier:
             return _repeated_result(command, key, earlier, view, context)

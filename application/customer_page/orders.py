@@ -21,6 +21,7 @@ from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.shipping.label_documents import LabelDocuments
+from orderwright.application.stock.products import ProductQuery
 from orderwright.application.stock.promises import PromiseQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -44,6 +45,8 @@ class Attempts(Protocol):
     """Counts attempts across all processes."""
 
     def record_login_attempt(self, who: str, window: timedelta) -> int: ...
+
+    def login_attempts(self, who: str) -> int: ...
 
     def discount_login_attempt(self, who: str) -> None: ...
 
@@ -78,6 +81,7 @@ class CustomerOrders:
     handler: CommandHandler
     labels: LabelDocuments
     promises: PromiseQuery
+    products: ProductQuery
     attempts: Attempts
     tracking_url: Callable[[str, str], str]
 
@@ -90,20 +94,32 @@ class CustomerOrders:
         placed = view.order.placed
         if not (placed and self.links.is_for(token, order_id, placed.person.owner)):
             return None
+        [view] = self.products.named([view])
         person = keys.decrypt_person(placed.person) if keys.is_usable(placed.person.owner) else None
-        order = OpenedOrder(view=view, events=events, person=person, now=self.handler.now()) if person else None
-        return None if order is None or self._has_expired(order) else order
+        now = self.handler.now()
+        if person is None or has_link_expired(view, events, now, self.settings):
+            return None
+        return OpenedOrder(view=view, events=events, person=person, now=now)
 
     def content(self, order: OpenedOrder) -> OrderContent:
         view, refunded = order.view, fold_order(order.events).refunded
         [promise] = self.promises.of_orders([view])
         return order_content(
-            view, now=order.now, refunded=refunded, expected_on=promise.lines, tracking_url=self.tracking_url
+            view,
+            now=order.now,
+            refunded=refunded,
+            expected_on=promise.lines,
+            tracking_url=self.tracking_url,
+            is_gift=bool(order.person.gift_message),
+            return_days=self.handler.policy.return_window.days,
         )
+
+    def is_locked(self, order: OpenedOrder) -> bool:
+        return self.attempts.login_attempts(attempts_key(order.view.order_id)) >= MAX_ATTEMPTS
 
     def check_postal_code(self, order: OpenedOrder, text: str) -> Literal["correct", "wrong", "locked"]:
         """Count the attempt before comparing, so that concurrent guesses cannot exceed the limit."""
-        who = f"order:{order.view.order_id}"
+        who = attempts_key(order.view.order_id)
         if (
             not order.postal_code
             or (attempts := self.attempts.record_login_attempt(who, ATTEMPT_WINDOW)) > MAX_ATTEMPTS
@@ -121,10 +137,14 @@ class CustomerOrders:
         """Return until when all returnable units can be returned, or None before any of them is delivered."""
         return min(return_deadlines(order.view, self.handler.policy.return_window, order.now).values(), default=None)
 
+    def gets_label(self, order: OpenedOrder) -> bool:
+        """Return whether a return from this page gets a prepaid label once it is approved."""
+        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
+        return self.settings.customer_return_labels and has_carrier
+
     def request_return(self, order: OpenedOrder, lines: Mapping[int, int], reason: ReturnReason, form: int) -> None:
         """Create a return for staff to review, at most once for each value of `form`. Raises `CommandRefused`."""
-        has_carrier = order.view.placed.service is not Service.PICK_UP and self.settings.carrier_service != MANUAL
-        label = self.settings.customer_return_labels and has_carrier
+        label = self.gets_label(order)
         command = CreateReturn(decode_id(order.view.order_id), lines=lines, reason=reason, approve=False, label=label)
         # The command alone would also accept no lines, a part of a bundle, or goods that shipped by mistake.
         is_offered = bool(lines) and Counter(lines) <= Counter({i.line: i.quantity for i in self.returnable(order)})
@@ -160,14 +180,19 @@ class CustomerOrders:
         if view.handed_over() or (view.has_unshipped_goods() and not view.order.is_ending()):
             raise CommandRefused("the order cannot be cancelled")
 
-    def _has_expired(self, order: OpenedOrder) -> bool:
-        """Count only changes that the customer is told about, so that a staff comment does not renew a link."""
-        if order.view.order.closed is None:
-            return False
-        changes = [row.recorded_at for row in order.events if isinstance(row.event, OrderClosed | ReturnEvent)]
-        changes += [refund.approved_at for refund in order.view.payment.refunds.values() if refund.approved_at]
-        lifetime = max(timedelta(days=self.settings.customer_link_days), self.handler.policy.return_window)
-        return order.now > max(changes) + lifetime
+
+def attempts_key(order_id: str) -> str:
+    """Return the key under which the wrong postal codes for an encoded order ID are counted."""
+    return f"order:{order_id}"
+
+
+def has_link_expired(view: OrderView, events: Sequence[RecordedEvent], now: datetime, settings: Settings) -> bool:
+    """Count only changes that the customer is told about, so that a staff comment does not renew a link."""
+    if view.order.closed is None:
+        return False
+    changes = [row.recorded_at for row in events if isinstance(row.event, OrderClosed | ReturnEvent)]
+    changes += [refund.approved_at for refund in view.payment.refunds.values() if refund.approved_at]
+    return now > max(changes) + timedelta(days=max(settings.customer_link_days, settings.return_window_days))
 
 
 def _is_too_late(view: OrderView) -> bool:

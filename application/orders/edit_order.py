@@ -99,6 +99,8 @@ class EditOrder(OrderCommand):
         """Request the edit, with the amount that it costs and the goods that are out of stock now."""
         self._require_editable(view)
         edit = self._request(view, context, _stocked(self.new_skus(view), context))
+        nameless = {line.sku for line in (*edit.lines, *edit.ordered_lines()) if not line.name}
+        edit = editing.with_names(edit, context.product_names(nameless))
         unshipped = open_units(view.order, view.handed_over())
         if not editing.is_possible(view.order, edit, view.handed_over()):
             shipped = as_ordered(view.placed.bundles, subtract_units(edit.units, unshipped))
@@ -168,10 +170,10 @@ class EditOrder(OrderCommand):
         if not pending:
             return ""
         packed = packing_notice(after, () if pending.lines else pending.units)  # added lines can join any parcel
-        awaited = "the parcels have stopped"
+        awaited = "Orderwright has checked that the items have not shipped"
         if edits.payment_must_wait(after):
-            awaited = "the risk check, any fraud hold and any custom step before `authorize` allow its payment"
-        return "; ".join(filter(None, (f"a worker applies the edit once {awaited}", packed)))
+            awaited = "the risk check, any fraud hold and any earlier custom step allow its payment"
+        return "; ".join(filter(None, (f"the edit takes effect once {awaited}", packed)))
 
     def _require_editable(self, view: OrderView) -> None:
         if self.revision not in {None, edits.revision(view)}:
@@ -236,7 +238,7 @@ class EditOrder(OrderCommand):
             due = format_money(Money(amount=edit.due, currency=total.currency))
             raise CommandRefused(
                 f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
-                "(--payment), or say how the shop has collected it (--paid-by)",
+                "or say how the shop has collected it",
                 field="payment",
             )
         is_checkout_payment = edit.token.startswith(context.policy.paid_before)
@@ -291,9 +293,10 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
         )
 
 
-def _is_same_request(first: EditRequested, second: EditRequested) -> bool:
-    """Compare bundles unexpanded, and ignore `digital`, because recipes and stock records may have changed."""
-    same_fields = first.units == second.units and first.notify == second.notify
-    first_lines = [structs.replace(line, digital=False) for line in first.ordered_lines()]
-    second_lines = [structs.replace(line, digital=False) for line in second.ordered_lines()]
-    return same_fields and first_lines == second_lines
+def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:
+    """Ignore components, `digital` and omitted names, because recipes, stock records and names may have changed."""
+    same_fields = edit.units == stored.units and edit.notify == stored.notify
+    if not same_fields or len(edit.ordered_lines()) != len(stored.ordered_lines()):
+        return False
+    pairs = zip(edit.ordered_lines(), stored.ordered_lines(), strict=True)
+    return all(structs.replace(new, digital=old.digital, name=new.name or old.name) == old for new, old in pairs)

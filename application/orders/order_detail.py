@@ -12,6 +12,7 @@ from orderwright.application.custom_steps.queries import OrderStep, order_steps
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.orders import order_status
+from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import Decryptor, KeyStore
 from orderwright.application.ports.health_queries import JobDiagnosis, Stall
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
@@ -177,6 +178,14 @@ class OrderDetailQuery:
             steps=order_steps(view, keys if personal_data else None),
         )
 
+    def customer_names(self, order_ids: Sequence[str]) -> dict[str, str]:
+        """Return each order's current billing name, or else its shipping name, by the shop's order ID."""
+        keys = self.keys()
+        names = {}
+        for order_id, _, person in order_people(self.store, keys, order_ids):
+            names[decode_id(order_id)] = (person.bill_to or person.ship_to).name if person else keys.placeholder
+        return names
+
     def _status(
         self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
     ) -> order_status.BlockingReason:
@@ -197,6 +206,7 @@ class OrderDetailQuery:
             wait=order_status.describe_custom_steps(view),
             backorder=order_status.describe_backorder(view, self.promises.of_orders([view])[0]),
             returns=order_status.describe_open_returns(view),
+            is_pickup=any(parcel.is_pickup() for parcel in view.fulfillments.values()),
         )
 
 

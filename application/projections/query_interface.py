@@ -1,6 +1,6 @@
 """The interface for querying read models, with its filter and row types."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
@@ -219,6 +219,7 @@ class ReadModels(Protocol):
         self, wanted: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
     ) -> list[ListedOrder]: ...
     def search(self, number: str | None, tracking: Sequence[str], *, limit: int) -> list[tuple[str, str]]: ...
+    def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]: ...
     def period_totals(self, start: datetime, end: datetime) -> list[PeriodTotal]: ...
     def count_backordered(self) -> int: ...
     def get_order(self, order_id: str) -> OrderSummary | None: ...
@@ -226,6 +227,7 @@ class ReadModels(Protocol):
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         after: tuple[str, str] | None = None,
         limit: int = 1000,
@@ -234,11 +236,15 @@ class ReadModels(Protocol):
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         delivery: str | None = None,
         after: tuple[str, str, str] | None = None,
         limit: int = 1000,
     ) -> list[DeliveryRow]: ...
+    def products(self, skus: Sequence[str]) -> list[tuple[str, str, int | None]]: ...
+    def similar_skus(self, sku: str, spellings: Sequence[str], *, limit: int) -> list[str]: ...
+    def skus_named(self, words: Mapping[str, str], *, limit: int) -> list[str]: ...
     def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies: ...
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100, ready: bool = False

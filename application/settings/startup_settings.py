@@ -282,8 +282,8 @@ class Settings(BaseModel):
     ship_from: dict[Identifier, SenderSettings] = Field({}, description="sender address on labels, by warehouse ID")
     products: dict[str, ProductSettings] = Field(
         {},
-        description="by SKU: weight_g, hs_code and origin_country for labels, and barcode for packing; the SKU * gives "
-        "the defaults for labels",
+        description="by SKU: a name that overrides the latest one from orders, weight_g, hs_code and origin_country "
+        "for labels, and barcode for packing; the SKU * gives the defaults for labels",
     )
     packaging_weight_g: Grams = Field(0, description="weight of the packaging in grams, added to each parcel's weight")
     parcel_size_cm: tuple[Centimeters, Centimeters, Centimeters] | None = Field(
@@ -327,10 +327,10 @@ class Settings(BaseModel):
         True,  # noqa: FBT003 - the default value
         description="buy a prepaid label when staff approve a return from the customer's page",
     )
-    customer_shop_name: str = Field("", description="name on the customer's page; defaults to the name in mail_from")
-    customer_logo: Path | None = Field(None, description="logo on the customer's page: a PNG, JPEG, WebP or SVG file")
+    customer_shop_name: str = Field("", description="shop name that customers see; defaults to the name in mail_from")
+    customer_logo: Path | None = Field(None, description="logo that customers see: a PNG, JPEG, WebP or SVG file")
     customer_color: Annotated[str, Field(pattern=r"^#[0-9a-fA-F]{6}$")] = Field(
-        "#1f4e79", description="accent color of the customer's page"
+        "#1f4e79", description="accent color of the customer's page and of emails"
     )
     customer_templates: Path | None = Field(None, description="directory of custom files for the customer's page")
     customer_rate_limit: int = Field(
@@ -506,6 +506,10 @@ class Settings(BaseModel):
     )
     api_token: SecretStr | None = Field(None, description="token that Client.connect() sends to the HTTP API")
     api_rate_limit: int = Field(200, ge=1, description="API requests per second, for each token and web process")
+    show_personal_data: bool = Field(
+        default=False,
+        description="show names, addresses and notes in the dashboard without a click, to the roles that may see them",
+    )
     web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
         "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
     )

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.jobs import JobQuery
     from orderwright.application.queries.point_in_time import HistoryStore
     from orderwright.application.reconcile.reconciliation import ReconciliationQuery
-    from orderwright.application.reports.shop_day import ShopDay
+    from orderwright.application.reports.shop_day import History, ShopDay
     from orderwright.application.returns.queries import ReturnsQuery
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.application.shipping.label_documents import LabelDocuments
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from orderwright.application.shipping.pick_list_pages import PickListPages
     from orderwright.application.shops.shop_status import ShopStatus
     from orderwright.application.stock.overdue_deliveries import OverdueDeliveries
+    from orderwright.application.stock.products import ProductQuery
     from orderwright.application.stock.promises import PromiseQuery
     from orderwright.application.stock.queries import StockQuery
 
@@ -125,6 +127,13 @@ class Queries:
 
     @property
     @once
+    def products(self) -> "ProductQuery":
+        from orderwright.application.stock.products import ProductQuery
+
+        return ProductQuery.of(self._settings, self.stock, self._storage.store().bundles)
+
+    @property
+    @once
     def pick_list(self) -> "PickListQuery":
         from orderwright.application.shipping.pick_list import PickListQuery
 
@@ -132,6 +141,7 @@ class Queries:
             store=self._storage.store(),
             models=self._storage.read_models().on_primary(),
             keys=self._storage.display_key_store,
+            products=self.products,
         )
 
     @property
@@ -144,7 +154,15 @@ class Queries:
     def shop_day(self) -> "ShopDay":
         from orderwright.application.reports.shop_day import shop_day
 
-        return shop_day(self._storage.read_models(), self.pick_list_pages, self.now(), self._settings.zone)
+        models = self._storage.read_models()
+        return shop_day(models, self.pick_list_pages, self.now(), self._settings.zone, self._shop_history)
+
+    @property
+    @once
+    def _shop_history(self) -> "Callable[[datetime], History]":
+        from orderwright.application.reports.shop_day import history
+
+        return lru_cache(maxsize=1)(partial(history, self._storage.read_models(), self._settings.zone))
 
     @property
     @once
@@ -247,7 +265,7 @@ class Queries:
         """Return the builder of label and packing slip files, which reports each access to `log_data_access`."""
         from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
 
-        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access)
+        return PrintBatchBuilder(self.pick_list, self.label_documents, log_data_access, self._settings)
 
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]

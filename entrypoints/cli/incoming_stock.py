@@ -13,6 +13,7 @@ import typer
 from orderwright.application import stock_and_cancellation_csv as files
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable
+from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
@@ -124,7 +125,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
         rows = [stock_input.single_row(origin, sku, quantity)]
     else:
         rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
-        rows = [row for row in stock_input.merge_rows(rows) if row.units]
+        rows = [row for row in files.merge_rows(rows) if row.units]
         stock_input.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))
     commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
@@ -186,8 +187,6 @@ def incoming(
 
 
 def _date(text: str | None) -> date | None:
-    from orderwright.application.time_input import parse_date
-
     try:
         return None if text is None else parse_date(text, field="--date")
     except CommandRefused as error:
@@ -224,7 +223,7 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
             )
         rows.append(row._replace(extra={"delivery": name, "date": day}))
     stock_input.require_rows(rows, table.path)
-    return stock_input.merge_rows(rows, "delivery")
+    return files.merge_rows(rows, "delivery")
 
 
 def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"], *, key: str, dry_run: bool) -> int:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import asdict
-from datetime import UTC
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -19,11 +19,11 @@ from orderwright.entrypoints.cli.id_arguments import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items
 from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.output import in_time_zone
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
-    from orderwright.application.orders.order_detail import OrderEvent
-    from orderwright.application.queries.point_in_time import AsOf
+    from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
     from orderwright.domain.order import Hold
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -121,34 +121,52 @@ def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> N
 
 
 @command(app, "show", data=True)
-def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
-    """Show an order's status, events and pending jobs."""
+def show(
+    cli: Cli,
+    order_id: OrderId,
+    as_of: AsOfOption = None,
+    *,
+    show_all: Annotated[bool, typer.Option("--all", help="also show empty fields, events and pending jobs")] = False,
+) -> None:
+    """Show what an order is waiting for, and its amounts, lines and parcels."""
+    from orderwright.application.diagnostics.logs import printable
+
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        order = _load_order(runtime, parse_id(order_id, "ORDER"), cutoff)
-        formatted = _format_amounts(order)
+        detail = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True, as_of=cutoff)
+        order = _order_row(runtime, detail)
     if cli.output_format != "table":
         cli.object(order)
         return
-    placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
-    details = format_details(placed, lambda amount: format_money(amount, order["currency"]))
-    amounts = list(_AMOUNT_FIELDS)
-    if order["paid_at_checkout"]:
-        formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
-        amounts.insert(1, "paid_at_checkout")
-    formatted |= _format_states(order)
-    status = {"status": status_name(order["stage"]), "summary": order["why"]}
-    if order["stalled"]:
-        status["stalled"] = order["stalled"]
-    fields = ("order_id", "customer_id", *_STATUS_FIELDS, *amounts, "placed_at")
-    cli.object(status | {key: formatted[key] for key in fields} | details)
-    for title, key, columns in _SECTIONS:
-        if formatted[key]:
-            print(f"\n{title}")
-            cli.rows(formatted[key], [*columns, *_optional_columns(order)] if key == "lines" else columns)
+    print(printable(f"{order['order_id']}: {order['why']}"))
     if order["attention"]:
         print("\nNEEDS ATTENTION")
-        print_items(order["attention"])
+        print_items(cli, order["attention"])
+    print()
+    formatted = _format_amounts(order) | _format_states(order) | {"refunds": _refund_rows(detail)}
+    formatted |= {key: [_with_local_times(cli, row) for row in order[key]] for key in ("events", "notes")}
+    states = _line_states(detail)
+    for key in ("lines", "components"):
+        formatted[key] = [line | {"state": states.get(line["number"], "")} for line in formatted[key]]
+    formatted["status"] = status_name(order["stage"])
+    formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
+    fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
+    placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
+    cli.object(fields | format_details(placed, lambda amount: format_money(amount, order["currency"])))
+    for title, key, columns in (*_SECTIONS, *_DETAIL_SECTIONS) if show_all else _SECTIONS:
+        if formatted[key]:
+            print(f"\n{title}")
+            cli.rows(formatted[key], [*columns, *_optional_columns(formatted, key)])
+
+
+def _refund_rows(order: "OrderDetail") -> list[dict[str, Any]]:
+    rows = []
+    for number, refund in sorted(order.view.payment.refunds.items()):
+        states = sorted({share.state for share in refund.shares.values()})
+        rows.append(
+            {"number": number, "amount": format_money(refund.amount(), order.summary.currency), "state": states}
+        )
+    return rows
 
 
 def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
@@ -161,35 +179,54 @@ def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _optional_columns(order: Mapping[str, Any]) -> Iterator[str]:
-    if any(line["personalization"] for line in order["lines"]):
+def _line_states(detail: "OrderDetail") -> dict[int, str]:
+    """Describe the backordered and the cancelled units by line. The column `edited` has those that edits removed."""
+    from orderwright.domain.values import by_line
+
+    order = detail.view.order
+    waiting = by_line(backorder.units for backorder in order.backorders)
+    cancelled = by_line(order.cancelled) - by_line(order.edited_out)
+    counts = {"waiting for stock": waiting, "cancelled": cancelled}
+    return {
+        line: ", ".join(f"{units[line]} {state}" for state, units in counts.items() if units[line])
+        for line in waiting + cancelled
+    }
+
+
+def _optional_columns(order: Mapping[str, Any], section: str) -> Iterator[str]:
+    if section in {"lines", "components"} and any(line["state"] for line in order[section]):
+        yield "state"
+    if section == "lines" and any(line["personalization"] for line in order["lines"]):
         yield "personalization"
-    if order["edits"]:
+    if section == "lines" and order["edits"]:
         yield "edited"
 
 
-_STATUS_FIELDS = ("outcome", "payment", "fulfillment", "holds")
+_STATUS_FIELDS = ("status", "stalled", "outcome", "payment", "fulfillment", "holds")
 _AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
+_SHOWN_FIELDS = (*_STATUS_FIELDS, *_AMOUNT_FIELDS, "paid_at_checkout", "placed_at", "customer_id")
 _SECTIONS = (
     ("HOLDS", "hold_details", ["name", "reason", "by", "placed_at", "until", "rule_reason"]),
     ("LINES", "lines", ["number", "sku", "quantity", "amount", "name"]),
     ("BUNDLE COMPONENTS", "components", ["number", "bundle", "sku", "quantity", "amount", "name"]),
     ("EDITS", "edits", ["number", "status", "removed", "added", "second_payment", "reason"]),
     ("PARCELS", "parcels", ["number", "warehouse", "units", "state", "carrier", "tracking"]),
+    ("REFUNDS", "refunds", ["number", "amount", "state"]),
     ("CUSTOM STEPS", "steps", ["name", "before", "parcel", "status", "started_at", "deadline", "reason"]),
     ("NOTES", "notes", ["at", "type", "by", "note"]),
+)
+_DETAIL_SECTIONS = (
     ("EVENTS", "events", ["position", "at", "stream", "type", "summary"]),
     ("PENDING JOBS", "runs", ["step", "part", "ordinal", "state", "attempts", "due_at", "last_error"]),
 )
 
 
-def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
+def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
     from orderwright.domain.process.edits.rules import revision
 
-    order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     edited = line_changes(order.view)
     texts, _ = order_texts(order.view, runtime.queries.order_detail.keys())
@@ -261,16 +298,32 @@ def _event_row(event: "OrderEvent") -> dict[str, Any]:
     }
 
 
+def _with_local_times(cli: Cli, row: dict[str, Any]) -> dict[str, Any]:
+    """Return the row of an event or a note for a table, with its times in the shop's time zone."""
+    at = datetime.fromisoformat(row["at"]).astimezone(cli.settings.zone)
+    summary = in_time_zone(cli.settings.zone, row.get("summary", ""))
+    return row | {"at": f"{at:%Y-%m-%d %H:%M:%S %Z}", "summary": summary}
+
+
 def _note_row(event: dict[str, Any]) -> dict[str, Any]:
     return {"at": event["at"], "type": event["type"], "by": event["data"].get("by"), "note": event["data"]["note"]}
 
 
 @command(app, "timeline", data=True)
-def timeline(cli: Cli, order_id: OrderId) -> None:
+def timeline(
+    cli: Cli,
+    order_id: OrderId,
+    *,
+    show_all: Annotated[bool, typer.Option("--all", help="also show each event's stream and version")] = False,
+) -> None:
     """List an order's events chronologically."""
     with cli.runtime() as runtime:
-        events = _load_order(runtime, parse_id(order_id, "ORDER"))["events"]
-    cli.rows(events, ["position", "at", "stream", "version", "type", "summary", "actor"])
+        events = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True).events
+    storage = ["stream", "version"] if show_all else []
+    rows = [_event_row(event) for event in events]
+    if cli.output_format == "table":
+        rows = [_with_local_times(cli, row) for row in rows]
+    cli.rows(rows, ["position", "at", *storage, "type", "summary", "actor"])
 
 
 def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> dict[str, Any]:

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable
+from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
@@ -21,18 +21,7 @@ from orderwright.entrypoints.cli.write_command_options import DryRun, Key, check
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
 
-COLUMNS = [
-    "warehouse",
-    "sku",
-    "on_hand",
-    "allocated",
-    "backordered",
-    "available",
-    "received",
-    "shipped",
-    "incoming",
-    "in_transit",
-]
+COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
 
@@ -89,7 +78,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     checked_id(delivery, "--delivery")
     if file is not None:
         rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
-        return _receive_rows(cli, stock_input.merge_rows(rows), delivery, part, dry_run=dry_run)
+        return _receive_rows(cli, merge_rows(rows), delivery, part, dry_run=dry_run)
     row = stock_input.single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
@@ -192,7 +181,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             stock_input.check_warehouses(cli, runtime, [row])
             return report(cli, request(row), adjust_row(row), dry_run=dry_run)
         table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
-        rows = stock_input.merge_rows(stock_input.read_rows(cli, table, sku, quantity))
+        rows = merge_rows(stock_input.read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
         stock_input.check_warehouses(cli, runtime, rows)
@@ -210,6 +199,10 @@ def show(
     warehouse: Annotated[str | None, typer.Option(help="show only the stock in this warehouse")] = None,
     at_least: MinPosition = 0,
     as_of: AsOfOption = None,
+    *,
+    show_all: Annotated[
+        bool, typer.Option("--all", help="also show the units in transit, received and shipped")
+    ] = False,
 ) -> None:
     """Show the stock on hand, allocated, available and incoming per warehouse and SKU."""
     from orderwright.application.bundles.stock import bundle_levels
@@ -226,4 +219,5 @@ def show(
         else:
             rows = list(stock_as_of(runtime.queries.event_log, cutoff, sku=encoded_sku, warehouse=warehouse))
     empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
-    cli.rows(map(asdict, rows), COLUMNS, empty=empty)
+    details = ["in_transit", "received", "shipped"] if show_all else []
+    cli.rows(map(asdict, rows), [*COLUMNS, *details], empty=empty)

@@ -1,7 +1,7 @@
 """The dashboard's WSGI application: authentication, authorization, dispatch and security headers."""
 
 from collections.abc import Iterable, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
@@ -12,7 +12,7 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
-from orderwright.entrypoints.web.dashboard import rendering
+from orderwright.entrypoints.web.dashboard import products, rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
@@ -80,8 +80,9 @@ class Dashboard:
 
     def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
         environ["PATH_INFO"] = current_path(environ.get("PATH_INFO", ""))
-        request, zone = _Request(environ), self._services.runtime.settings.zone
-        response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ), zone))
+        zone = self._services.runtime.settings.zone
+        with _Request(environ) as request:  # closes uploaded files
+            response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ), zone))
         for name, value in SECURITY_HEADERS.items():
             response.headers.setdefault(name, value)
         if response.status_code == 503:
@@ -98,7 +99,7 @@ class Dashboard:
         except Exception:
             reference = uuid4().hex[:12]
             log.exception("dashboard request failed", message_id=reference, path=builder.request.path)
-            message = f"Internal error. Search the server log for {reference}."
+            message = f"Internal error. Search the server log for {reference}, or tell your administrator."
             return builder.page(Page("error.html", {"error": message}, 500))
 
     def _dispatch(self, builder: ResponseBuilder) -> Response:
@@ -123,7 +124,8 @@ class Dashboard:
         context = RequestContext(request=builder.request, user=builder.user, services=self._services)
         result = _call_view(route, context, values)
         if isinstance(result, Page):
-            return builder.page(result)
+            data = {**result.data, "unknown_sku": partial(products.unknown_sku, context)}
+            return builder.page(Page(result.template, data, result.status))
         return builder.redirect(result) if isinstance(result, Redirect) else result
 
 
@@ -134,6 +136,7 @@ def _call_view(route: Route, context: RequestContext, values: Mapping[str, objec
     errors: dict[str, str] = {}
     if "edit" not in context.request.form:
         try:
+            products.require_known_skus(context)
             return route.view(context, **values)
         except CommandRefused as error:
             errors = field_errors(error)
@@ -150,11 +153,11 @@ def _error_page(error: HTTPException | OrderwrightError) -> Page:
         case HTTPException():
             return Page("error.html", {"error": error.description or error.name}, error.code or 500)
         case Transient() | Misconfigured():
-            return Page(
-                "error.html",
-                {"error": f"{error}. Reload this page to try again safely, or run orderwright doctor for details."},
-                503,
+            log.warning("dashboard request failed", reason=str(error))
+            message = (
+                "The system is unavailable. It is safe to reload this page. If this lasts, tell your administrator."
             )
+            return Page("error.html", {"error": message}, 503)
         case _:
             return Page("error.html", {"error": str(error)}, 409)
 

@@ -143,14 +143,14 @@ def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
 
         def apply() -> Redirect:
             outcome = manager.resolve(dead_letter_id, happened, reference, actor, taken=captured, expect=effect)
-            return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Effect: {summary}.")
+            return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Summary: {summary}.")
 
         warning = (
             "The order continues without this call to the external service."
             if happened
             else "The worker may send the request again."
         )
-        return Preview(summary=summary, effect=effect, apply=apply, warning=f"{warning} This cannot be undone.")
+        return Preview(summary=summary, effect=effect, apply=apply, warning=warning, is_final=True)
 
     return confirm(context, f"Dead letter {dead_letter_id}", dry_run)
 

@@ -4,13 +4,23 @@ import re
 from collections.abc import Mapping
 
 from orderwright.application.projections.query_interface import Problem
-from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, spaced
+from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order.events import CancelReason
+from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.job_descriptions import describe_job
 
-__all__ = ["STEPS", "decode_id", "describe_job", "describe_service", "spaced"]  # templates use these imported names
+__all__ = [
+    "PLACEHOLDER",
+    "STEPS",
+    "decode_id",
+    "describe_job",
+    "describe_service",
+    "in_words",
+    "spaced",
+]  # templates use these imported names
 
 SHOP_PAGES: Mapping[str, str] = {
     "attention": "Home",
@@ -57,11 +67,9 @@ STAGES: Mapping[str, str] = {
     "closed": "processing is complete",
 }
 TONES: Mapping[str, str] = {
-    **dict.fromkeys(("paid", "delivered", "fulfilled", "closed", "running"), "success"),
-    **dict.fromkeys(
-        ("authorized", "planned", "labelled", "picking", "handed_over", "partial", "partially_paid"), "info"
-    ),
-    **dict.fromkeys(("held", "backordered", "cancelling", "returned", "half_open", "recovering"), "warning"),
+    **dict.fromkeys(("paid", "delivered", "closed", "running"), "success"),
+    **dict.fromkeys(("authorized", "planned", "labelled", "picking", "handed_over", "partially_paid"), "info"),
+    **dict.fromkeys(("returned", "half_open", "recovering"), "warning"),
     **dict.fromkeys(("unpaid", "overcharged", "lost", "dead", "open", "stopped"), "danger"),
 }
 """Badge colors by status. Other statuses are gray."""
@@ -104,6 +112,14 @@ _STATUSES = {
     "stood_down": "cancelled",
     "sent_anyway": "shipped after cancellation",
     "bounced": "failed",
+}
+_CANCEL_REASONS = {
+    CancelReason.CUSTOMER: "the customer's request",
+    CancelReason.DECLINED: "payment declined",
+    CancelReason.FRAUD: "suspected fraud",
+    CancelReason.INVENTORY: "out of stock",
+    CancelReason.STAFF: "the shop's decision",
+    CancelReason.EXPIRED: "no reply or payment in time",
 }
 _EMAILS = {
     Template.SHIPPED: "parcel {parcel} shipped",
@@ -153,12 +169,45 @@ _EVENTS = {
     "StepDiscarded": "Failure discarded",
     "StepRestored": "Failure reopened",
 }
+_ACTORS = {
+    "web": "A staff member",
+    "cli": "An operator",
+    "customer": "The customer",
+    "shop": "The shop",
+    "import": "The shop",
+}
+_FIELDS = {
+    "part": "Delivery note number",
+    "at": "Time",
+    "scope": "Choice",
+    "correct": "Correction",
+    "weight_g": "Weight",
+    "size_cm": "Size",
+}
 _KINDS = {Kind.DEAD_LETTER: "Failed step", Kind.DISCARDED: "Discarded failure", Kind.BREAKER: "Service paused"}
 
 
 def status(name: str) -> str:
     """Return the display name of a stored status."""
+    if isinstance(name, CancelReason):
+        return _CANCEL_REASONS.get(name, name.value)
     return _STATUSES.get(name) or spaced(name).lower()
+
+
+def actor_name(actor: str) -> str:
+    """Return the name of an event's actor for people, such as `ada` for `web:ada`."""
+    kind, _, name = actor.partition(":")
+    if name and kind in {"web", "cli"}:
+        return name
+    return f"The API client {name}" if name and kind == "api" else _ACTORS.get(kind, actor)
+
+
+def field_label(key: str) -> str:
+    """Name a form's field in the summary of its errors: `line_1_sku` becomes "Line 1 SKU"."""
+    if " " in key:  # a stock command names the SKU and the warehouse instead
+        return key
+    words = _FIELDS.get(key) or re.sub("[-_.]", " ", key).capitalize()
+    return re.sub(r"(?i)\b(sku|id)(?=s?\b)", lambda match: match[0].upper(), words)
 
 
 def kind_label(kind: Kind) -> str:
@@ -169,8 +218,10 @@ def kind_label(kind: Kind) -> str:
 def problem_tag(problem: Problem) -> str:
     """Return the short form of a problem for the order list."""
     if problem.step:
-        return f"could not {describe_step(problem.step, problem.name)}"
-    return f"hold: {status(problem.name)}" if problem.kind == Kind.HOLD and problem.name else spaced(problem.tag)
+        return f"could not {in_words(describe_step(problem.step, problem.name))}"
+    if problem.kind == Kind.HOLD and problem.name:
+        return f"hold: {in_words(re.sub('^shop-(?=[0-9])', 'shop change ', problem.name)).lower()}"
+    return in_words(problem.tag)
 
 
 def email_description(part: int, ordinal: int) -> str:

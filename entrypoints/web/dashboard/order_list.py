@@ -1,6 +1,7 @@
 """The dashboard's order list, which has the filters of `orderwright orders list`, and its CSV export."""
 
 import re
+from collections.abc import Mapping
 from datetime import datetime, timedelta, tzinfo
 from typing import Any
 
@@ -16,8 +17,10 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
+from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
+from orderwright.entrypoints.web.dashboard.orders import current_total
 from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -29,6 +32,16 @@ MAX_EXPORT_ROWS = 20_000
 EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
 EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
+OTHER_PARAMETERS = ("id_prefix", "sku", "customer", "number", "revenue", "backordered", "stuck", "from", "to", "reveal")
+TABS: Mapping[str, Mapping[str, str]] = {
+    "All": {},
+    "To ship": {"stage": "labelled"},
+    "Waiting for stock": {"backordered": "1"},
+    "On hold": {"stage": "held"},
+    "In transit": {"stage": "handed_over"},
+    "Needs attention": {"stuck": "1"},
+}
+"""The query parameters of each tab. An index serves each; see `queries/order_list.sql`."""
 
 
 def index(context: RequestContext) -> Page:
@@ -46,33 +59,36 @@ def index(context: RequestContext) -> Page:
         errors = field_errors(error)
     if revealed:
         context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
-    names = (
-        *FILTERS,
-        "id_prefix",
-        "sku",
-        "customer",
-        "number",
-        "revenue",
-        "backordered",
-        "stuck",
-        "from",
-        "to",
-        "reveal",
-    )
     number = context.query_param("number")
+    params = {name: value for name in (*FILTERS, *OTHER_PARAMETERS) if (value := context.query_param(name))}
+    tab = next((title for title, own in TABS.items() if own and own.items() <= params.items()), "All")
     data = {
         "orders": orders,
-        "params": {name: value for name in names if (value := context.query_param(name))},
+        "totals": _reduced_totals(context, [order.summary for order in orders]),
+        "params": params,
+        "statuses": order_statuses,
+        "tabs": TABS,
+        "tab": tab,
+        "other_params": {name: value for name, value in params.items() if name not in TABS[tab]},
         "filters": FILTERS,
         "errors": errors,
         "other_lists": matching_lists(context, number) if number else {},
         "match_limit": MAX_MATCHES if number and not queries.orders.search(number).is_complete else 0,
         "revealed": revealed,
+        "shows_names": context.shows_personal_data(),
+        "names": context.customer_names(order.summary.order_id for order in orders),
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
         "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
         "behind_s": queries.pipeline.behind_s(),
     }
     return Page("orders.html", data, 409 if errors else 200)
+
+
+def _reduced_totals(context: RequestContext, orders: list[OrderSummary]) -> dict[str, int]:
+    """Return the totals of the partly cancelled orders. The read model lacks the prices, so this reads their events."""
+    reduced = [order.order_id for order in orders if 0 < order.units_cancelled < order.units]
+    load = context.services.handler.load_order
+    return {order_id: current_total(load(parse_id(order_id)).view) for order_id in reduced}
 
 
 def export(context: RequestContext) -> Response:
@@ -103,7 +119,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
         raise CommandRefused("the revenue filter must be a currency code, such as EUR")
     if customers and "@" in customers:  # orders in storage format 1 have the shop's customer ID, not a pseudonym
         if not context.has_role(Role.OPERATE):
-            raise CommandRefused("searching by email address requires the `operate` role")
+            raise CommandRefused("searching by email address requires the operate role")
         context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
     return OrderFilter(
         **statuses,

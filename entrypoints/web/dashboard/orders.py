@@ -15,7 +15,7 @@ from typing import Any
 import orjson
 from werkzeug import Request
 
-from orderwright.application.amounts import parse_decimal_or_minor_units, parse_major_units
+from orderwright.application.amounts import parse_decimal_or_minor_units
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Effect, EffectChanged
 from orderwright.application.orders.add_comment import AddComment
@@ -25,7 +25,6 @@ from orderwright.application.orders.order_edits import edit_summaries, line_chan
 from orderwright.application.orders.order_status import describe_outcome
 from orderwright.application.payments.commands import Collection, CollectPayment, RefundOrder
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
-from orderwright.application.queries.display_formatting import format_money
 from orderwright.application.queries.point_in_time import parse_as_of
 from orderwright.application.returns.queries import return_entry
 from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
@@ -36,25 +35,31 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
-from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
+from orderwright.domain.order.prices import kept_units, totals
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
+from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
-from orderwright.domain.process.returns import eligibility
-from orderwright.domain.process.shipping.surplus import cancelled_surplus
 from orderwright.domain.values import Address, by_line
+from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
+from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import (
     choice,
     lines,
     note,
+    parse_amount,
     parse_id,
     whole_number,
 )
+from orderwright.entrypoints.web.dashboard.formatting import money
+from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
+from orderwright.entrypoints.web.dashboard.order_story import tell_story
+from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
@@ -62,7 +67,7 @@ from orderwright.entrypoints.web.dashboard.timeline import timeline
 
 MAX_DEAD_LETTERS = 10
 EXTERNAL_EVENTS = {
-    "CapturedExternally": "Capture",
+    "CapturedExternally": "Charge",
     "VoidedExternally": "Void",
     "RefundedExternally": "Refund",
     "ExternalRefundFailed": "Failed refund",
@@ -80,13 +85,20 @@ _COLLECTIONS = {
 
 
 def show(context: RequestContext, order_id: str) -> Page:
-    """Show an order, now or `as_of` an event. Personal data is shown on request and requires the operate role."""
-    current, revealed = _load(context, order_id), context.reveals_personal_data()
+    """Show an order, now or `as_of` an event. Personal data requires the operate role."""
+    revealed = context.shows_personal_data()
+    current = _load(context, order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
+    queries = context.services.runtime.queries
     view = order.view
+    [named] = queries.products.named([view])
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
-    texts, gift_message = order_texts(view, context.services.runtime.queries.pick_list.keys())
+    dead_letters = [] if as_of else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
+    problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
+    texts, gift_message = order_texts(view, queries.pick_list.keys())
+    history = [event.recorded for event in order.events]
+    timeout = context.services.handler.policy.unheard_of
     data = {
         "order": order.summary,
         "detail": order,
@@ -94,41 +106,44 @@ def show(context: RequestContext, order_id: str) -> Page:
         "packing": {number: packing(parcel) for number, parcel in view.fulfillments.items()},
         "is_gift": bool(gift_message),
         "changes": changes(before, order) if as_of else [],
-        "actions": [] if as_of else _possible_actions(order),
+        "problems": problems,
+        "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
+        "statuses": order_statuses,
+        "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
+        "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),
         "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),
         "returned": _returned(view),
-        "claimable": [
-            number for number in eligibility.shipped_parcels(view) if eligibility.claimable_units(view, number)
-        ],
         "return_entries": [return_entry(view, number) for number in view.returns.by_number],
-        "edits": edit_summaries(view),
+        "edits": edit_summaries(named, with_names=True),
         "line_changes": line_changes(view),
         "edited_out": _edited_out(view),
         "amounts": _line_amounts(order),
         "breakdown": _edited_breakdown(order),
+        "total": current_total(view),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
-        "dead_letters": []
-        if as_of
-        else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
+        "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
+        "story": tell_story(named, history, context.services.runtime.settings.zone, timeout),
         "revealed": revealed,
         "customer": order.person if revealed else None,
+        "customer_page": customer_page_state(context, view.order_id),
     }
     return Page("order.html", data)
 
 
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action on the order, or on its parcel `number`."""
-    order = _load(context, order_id)
+    revealed = name == "address" and context.shows_personal_data()
+    order = with_names(context, _load(context, order_id, revealed=revealed))
     data = {
         "order_id": order_id,
         "order": order.summary,
         "number": number,
         "holds": [(hold, hold_label(hold)) for hold in order.view.order.holds.values()],
         "has_outcome": bool((state := order.view.fulfillments.get(number)) and (state.delivered or state.undelivered)),
-        "customer": order.person if context.reveals_personal_data() else None,
-        "cancellable": form_lines(order, _cancellable_units(order.view), components=False),
+        "customer": order.person if revealed else None,
+        "cancellable": form_lines(order, cancellable_units(order.view), components=False),
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
         "shipping": order.view.placed.shipping.amount,
@@ -137,47 +152,21 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
     return Page(f"forms/{name}.html", data)
 
 
-def _load(context: RequestContext, order_id: str) -> OrderDetail:
-    revealed = context.reveals_personal_data()
+def _load(context: RequestContext, order_id: str, *, revealed: bool) -> OrderDetail:
     order = context.services.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
     if revealed:
-        context.services.users.log_data_access(context.user.actor, [f"order {order.summary.order_id}"])
+        context.log_access(f"order {order.summary.order_id}")
     return order
 
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
     """Return the order before and after its last event up to `as_of`."""
-    runtime, revealed = context.services.runtime, context.reveals_personal_data()
+    runtime, revealed = context.services.runtime, context.shows_personal_data()
     load = partial(runtime.queries.order_detail.get, current.view.order_id, personal_data=revealed)
     after = load(as_of=parse_as_of(as_of, runtime.settings.zone, field="as_of"))
     if len(after.events) > len(current.events):  # an event arrived between the two reads
         after = load(as_of=current.events[-1].recorded.position)
     return load(as_of=after.events[-2].recorded.position) if len(after.events) > 1 else None, after
-
-
-def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
-    """Return the route and label of each action that can change the order now."""
-    view, is_open = order.view, order.summary.outcome is None
-    is_unshipped = is_open and not view.order.is_ending() and bool(_cancellable_units(view))
-    actions = (
-        ("collect", "Resolve payment", bool(order.unpaid or cancelled_surplus(view))),
-        ("release", "Release", is_open and bool(view.order.holds)),
-        ("hold", "Hold", is_unshipped),
-        ("edit_order", "Edit items", is_unshipped and not (view.order.editing or view.returns.link)),
-        ("address", "Change address", is_unshipped),
-        ("cancel", "Cancel", is_unshipped),
-        (
-            "create_return",
-            "Create return",
-            bool(eligibility.returnable_units(view) or eligibility.unbilled_units(view)),
-        ),
-        ("refund", "Refund", refundable_amount(view) > 0),
-    )
-    return [(route, label) for route, label, is_possible in actions if is_possible]
-
-
-def _cancellable_units(view: OrderView) -> Counter[int]:
-    return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
 
 
 def form_lines(
@@ -211,6 +200,14 @@ def price_breakdown(placed: OrderPlaced) -> list[tuple[str, int]]:
     return [("Subtotal", subtotal), *charges, *adjustments]
 
 
+def current_total(view: OrderView) -> int:
+    """Return the total without cancelled units, as on the customer's page. A cancelled order keeps its last total."""
+    is_partly_cancelled = view.order.cancelled and kept_units(view.placed, view.order.cancelled)
+    if is_partly_cancelled and not view.is_free_replacement():
+        return totals(view.placed, view.order.cancelled).total
+    return view.placed.total.amount
+
+
 def _edited_out(view: OrderView) -> Counter[int]:
     return by_line(as_ordered(view.placed.bundles, view.order.edited_out))
 
@@ -238,6 +235,8 @@ def _edited_breakdown(order: OrderDetail) -> list[tuple[str, int]]:
     if rest := placed.total.amount - sum(amount for _, amount in rows):
         parts = " and ".join(name for name in ("tax", "discount") if getattr(placed, name))
         rows.append((f"Change in {parts}" if parts else "Rounding", rest))
+    if cancelled := placed.total.amount - current_total(order.view):
+        rows.append(("Cancelled", -cancelled))
     return rows
 
 
@@ -287,7 +286,7 @@ def _order_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
 
 def _payment_fields(order: OrderDetail) -> Iterator[tuple[str, object]]:
     summary, payment = order.summary, order.view.payment
-    yield from ((name, format_money(value, summary.currency)) for name in _AMOUNTS if (value := getattr(summary, name)))
+    yield from ((name, money(value, summary.currency)) for name in _AMOUNTS if (value := getattr(summary, name)))
     yield "payment method", f"version {len(order.view.order.payment_tokens())}"
     yield "pending payment request", payment.open and payment.open.operation
     yield from ((f"payment for edit {number}", state) for number, state, _ in second_payments(order.view))
@@ -349,7 +348,7 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
         )
     reason = choice(context.request, "reason", CancelReason)
     command = CancelOrder(order_id, lines=selected or None, reason=reason, note=note(context.request))
-    return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}")
+    return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}", is_final=True)
 
 
 def refund(context: RequestContext, order_id: str) -> ViewResult:
@@ -409,7 +408,7 @@ def parse_address(request: Request) -> Address:
     return parse_ship_to(orjson.dumps(fields))
 
 
-def confirm_on_order(
+def confirm_on_order(  # noqa: PLR0913 - one argument per part of the review page
     context: RequestContext,
     command: OrderCommand,
     success: str,
@@ -417,11 +416,13 @@ def confirm_on_order(
     *,
     warning: str = "",
     details: Sequence[str] = (),
+    is_final: bool = False,
 ) -> ViewResult:
     """Run a command after confirmation, then return to its order."""
     done = Redirect(success, "order", {"order_id": command.order_id})
+    subject = f"Order {command.order_id}"
     return confirm_command(
-        context, command, done, subject=f"Order {command.order_id}", action=action, warning=warning, details=details
+        context, command, done, subject=subject, action=action, warning=warning, details=details, is_final=is_final
     )
 
 
@@ -433,7 +434,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
     if not (major or legacy):
         return None
     currency = context.services.handler.currency(parse_id(order_id))
-    return parse_major_units(major, currency) if major else parse_decimal_or_minor_units(legacy, currency)
+    return parse_amount(major, currency, "amount") if major else parse_decimal_or_minor_units(legacy, currency)
 
 
 def _submit(context: RequestContext, command: OrderCommand, success: str) -> Redirect:

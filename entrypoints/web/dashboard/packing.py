@@ -15,7 +15,6 @@ from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Status
 from orderwright.application.shipping import packing
 from orderwright.application.shipping.batch_types import Selection
-from orderwright.application.shipping.commands import MarkReadyForPickup
 from orderwright.application.shipping.item_codes import matching_skus
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -25,6 +24,7 @@ from orderwright.domain.process.shipping.goods_checks import is_packed
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route
@@ -143,7 +143,7 @@ def _scan(context: RequestContext, box: _Box | None, code: str) -> tuple[_Box | 
         stays = box and parcel and parcel.packed and not parcel.has_left()
         return _open(context, *slip), f"{box.name} was put aside, and has not shipped." if box and stays else ""
     if box is None:
-        raise CommandRefused(f"{code} is not a packing slip; scan the slip first")
+        raise CommandRefused(f"{code} is not a packing slip; scan the slip first (an order number does not work)")
     return box, _scan_item(context, box, code)
 
 
@@ -183,11 +183,26 @@ def _identify(context: RequestContext, box: _Box, code: str) -> tuple[str, int]:
     if len(skus) > 1:
         raise CommandRefused(f"{code} could be {' or '.join(skus)}; type the SKU, and have the product data corrected")
     sku = skus[0] if skus else code
-    if skus and sku in {decode_id(units.sku) for units in box.view.fulfillments[box.number].units}:
+    contents = {decode_id(units.sku) for units in box.view.fulfillments[box.number].units}
+    if skus and sku in contents:
         return sku, quantity
     if sku in {decode_id(bundle.line.sku) for bundle in placed.bundles}:
         raise CommandRefused(f"{sku} is a bundle; scan each of its components")
+    if not skus:
+        _explain_typing_error(box, code, contents)
     raise CommandRefused(f"wrong item; {sku} does not belong in this parcel")
+
+
+def _explain_typing_error(box: _Box, code: str, contents: set[str]) -> None:
+    """Raise `CommandRefused` if a code that matches no product looks mistyped. It never counts as an item."""
+    if code == box.order_id:
+        raise CommandRefused(f"{code} is the order number; scan an item")
+    if re.fullmatch(r"[0-9]+\*", code):
+        raise CommandRefused(f"{code} is only a quantity; type it and then scan the item, without Enter in between")
+    match = _WITH_QUANTITY.fullmatch(code)
+    typed = match[2] if match else code
+    if similar := sorted(sku for sku in contents if sku.casefold() == typed.casefold()):
+        raise CommandRefused(f"{typed} differs from {' and '.join(similar)} in upper and lower case; check the SKU")
 
 
 def _contents_changed(box: _Box) -> bool:
@@ -197,14 +212,20 @@ def _contents_changed(box: _Box) -> bool:
 
 
 def _ship(context: RequestContext, box: _Box) -> str:
+    answered = context.request.form.get("contents", "")
     if box.view.fulfillments[box.number].is_pickup():
         packing.require_unchanged(box.view, box.number, box.revision)
-        _execute(context, box, MarkReadyForPickup(box.order_id, parcel=box.number))
+        _execute(context, box, packing.MarkCheckedReady(box.order_id, parcel=box.number, answered=answered))
         return f"{box.name} is ready for pickup."
     if context.services.runtime.queries.pick_list.scan(box.tracking.strip()):
         raise CommandRefused("the tracking number is the barcode of a packing slip; correct it")
     ship = packing.ShipPackedParcel(
-        box.order_id, parcel=box.number, tracking=box.tracking, carrier=box.carrier, revision=box.revision
+        box.order_id,
+        parcel=box.number,
+        tracking=box.tracking,
+        carrier=box.carrier,
+        revision=box.revision,
+        answered=answered,
     )
     _execute(context, box, ship)
     return f"{box.name} has shipped."
@@ -221,6 +242,9 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
         data |= {"state": parcel, "stopped": stopped, "packed": packed, "revision": revision}
         data |= {"has_changed": revision != box.revision and bool(box.scanned or box.was_packed)}
         data |= {"can_unpack": packing.can_unpack(view, number), "refused": box.refused[-MAX_REFUSED:]}
+        question = packing.question_for_packer(view, number)
+        if packed and question and not parcel.ready_for_pickup:  # the scans have answered only for this box
+            data |= {"question": question, "product_names": product_names(context, question.texts())}
     return Page("pack.html", data, status)
 
 

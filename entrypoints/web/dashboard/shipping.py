@@ -10,6 +10,12 @@ from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.shipping import commands
 from orderwright.application.shipping.batch_types import FILE_SUFFIXES, PrintBatch, Selection
 from orderwright.application.shipping.html_documents import CONTENT_SECURITY_POLICY, HTML
+from orderwright.application.shipping.packing import (
+    MarkCheckedCollected,
+    MarkCheckedReady,
+    ShipCheckedParcel,
+    question_for_packer,
+)
 from orderwright.application.shipping.pick_list import packing_entry, pick_list_entry, reason_not_to_ship
 from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
@@ -17,11 +23,13 @@ from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_amount, parse_id
+from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 
+_CUSTOMS_FIELD = re.compile(r"(?:hs|origin|price|value)-([0-9]{1,9})")
 _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
 
 
@@ -36,6 +44,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
         "state": state,
         "parcel": pick_list.parcel_row(entry),
         "packing": packing(state),
+        "product_names": product_names(context, [entry.change]),
         "shows_texts": pick_list.shows_texts(context),
         "warning": reason_not_to_ship(view, number),
     }
@@ -43,20 +52,24 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 
 
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the form for a short pick, a pickup or the label details."""
+    """Show the form for a short pick or the label details."""
     parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel)})
+    currency = context.services.handler.currency(parse_id(order_id))
+    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "currency": currency})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
-    """Show the form for a shipment. It also offers the units that were removed from the parcel, which may have left."""
+    """Show the form for a shipment or a pickup. It also offers the removed units of the parcel, which may have left."""
     view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
     state = require_parcel(view, number)
     parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
     components = {line for bundle in parcel.bundles for line in bundle[4]}
     goods = [line for line in parcel.goods if line[0] not in components] + [bundle[:4] for bundle in parcel.bundles]
     lines = pick_list.parcel_row(parcel._replace(goods=sorted(goods)))["goods"]
-    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines})
+    data = {"parcel": pick_list.parcel_row(parcel), "state": state, "lines": lines}
+    if question := question_for_packer(view, number):
+        data |= {"question": question, "product_names": product_names(context, question.texts())}
+    return Page(f"forms/{name}.html", data)
 
 
 def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -68,13 +81,14 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
             "quantity field empty",
             field="lines",
         )
-    command = commands.ShipParcel(
+    command = ShipCheckedParcel(
         order_id,
         parcel=number,
         tracking=form.get("tracking", ""),
         carrier=form.get("carrier", ""),
         lines=lines(context.request) or None,
         correct="correct" in form,
+        answered="" if lines(context.request) else form.get("contents", ""),  # quantities say what left instead
     )
     if command.correct:
         entered = f"{command.carrier} {command.tracking}".strip()
@@ -83,18 +97,34 @@ def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
         return confirm_command(
             context, command, done, subject=subject, action=f"Correct the tracking data to {entered}"
         )
+    if question := _ask_packer("shipped", context, number, order_id):
+        return question
     return _confirm(context, command, "has shipped", "Ship {units}")
 
 
 def ready(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that a store pickup parcel is ready."""
-    command = commands.MarkReadyForPickup(order_id, parcel=number)
+    if question := _ask_packer("ready", context, number, order_id):
+        return question
+    command = MarkCheckedReady(order_id, parcel=number, answered=context.request.form.get("contents", ""))
     return _confirm(context, command, "is ready for pickup", "Mark {units} ready for pickup")
 
 
 def collected(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that the customer collected a parcel."""
-    return _confirm(context, commands.MarkCollected(order_id, parcel=number), "was collected", "Mark {units} collected")
+    if question := _ask_packer("collected", context, number, order_id):
+        return question
+    command = MarkCheckedCollected(order_id, parcel=number, answered=context.request.form.get("contents", ""))
+    return _confirm(context, command, "was collected", "Mark {units} collected")
+
+
+def _ask_packer(name: str, context: RequestContext, number: int, order_id: str) -> Page | None:
+    """Return the form in place of the review if the parcel has changed, and the request came without that question."""
+    form = context.request.form
+    if form.get("confirmed") != "" or "contents" in form or lines(context.request):
+        return None
+    page = shipped_form(name, context, number, order_id)
+    return Page(page.template, {**page.data, "submitted": form}) if "question" in page.data else None
 
 
 def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
@@ -133,7 +163,8 @@ def _confirm(
 ) -> ViewResult:
     subject = f"Parcel {command.parcel} of order {command.order_id}"
     done = Redirect(f"{subject} {outcome}.", "warehouse", pick_list.list_parameters(context))
-    return confirm_command(context, command, done, subject=subject, action=action, warning=warning)
+    is_final = not isinstance(command, commands.MarkReadyForPickup)
+    return confirm_command(context, command, done, subject=subject, action=action, warning=warning, is_final=is_final)
 
 
 def print_batch(kind: str, context: RequestContext) -> ViewResult:
@@ -185,7 +216,8 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
         raise CommandRefused(
             "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
         )
-    lines = {int(match[1]) for name in form if (match := re.fullmatch(r"(?:hs|origin|value)-([0-9]{1,9})", name))}
+    lines = {int(match[1]) for match in map(_CUSTOMS_FIELD.fullmatch, form) if match}
+    currency = context.services.handler.currency(parse_id(order_id))
     command = commands.SetParcelDetails(
         order_id,
         parcel=number,
@@ -198,7 +230,7 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
                 line=line,
                 hs_code=form.get(f"hs-{line}", ""),
                 origin_country=form.get(f"origin-{line}", "").upper(),
-                unit_value=_optional_number(form, f"value-{line}") or 0,
+                unit_value=_customs_value(form, line, currency),
             )
             for line in sorted(lines)
         ],
@@ -207,6 +239,14 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
     return confirm_command(
         context, command, done, subject=f"Parcel {number} of order {order_id}", action="Save and buy the label"
     )
+
+
+def _customs_value(form: dict[str, str], line: int, currency: str) -> int:
+    """Parse `price-LINE`, or the field `value-LINE` of earlier releases, which is in minor units."""
+    name = f"price-{line}"
+    if name in form:
+        return parse_amount(form[name], currency, name)
+    return _optional_number(form, f"value-{line}") or 0
 
 
 def _optional_number(form: dict[str, str], name: str) -> int | None:
@@ -227,7 +267,7 @@ ROUTES = (
     Route("/warehouse/parcel/<int:number>/<key:order_id>", "parcel_page", Role.LOOK, show_parcel),
     *action_routes("/label-details/<int:number>/<key:order_id>", "label_details", label_details, report_form),
     *action_routes("/shipped/<int:number>/<key:order_id>", "shipped", shipped, shipped_form, Role.WAREHOUSE),
-    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, report_form, Role.WAREHOUSE),
-    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, report_form, Role.WAREHOUSE),
+    *action_routes("/ready/<int:number>/<key:order_id>", "ready", ready, shipped_form, Role.WAREHOUSE),
+    *action_routes("/collected/<int:number>/<key:order_id>", "collected", collected, shipped_form, Role.WAREHOUSE),
     *action_routes("/short/<int:number>/<key:order_id>", "short", short, report_form, Role.WAREHOUSE),
 )

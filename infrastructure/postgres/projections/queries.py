@@ -3,7 +3,8 @@
 Queries for lists return a limited number of rows at a time and use keyset pagination.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import date, datetime
 from typing import Any
@@ -23,6 +24,7 @@ from orderwright.infrastructure.postgres.projections.order_list import count_bac
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
+_PRODUCTS = load("products")
 _SEARCH = load("order_list")["search"]
 _ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
@@ -61,6 +63,11 @@ class ReadModelQueries:
         with self._connection() as connection:
             rows = connection.execute(_SEARCH, arguments, prepare=False)
             return [(parse_stream(stream)[1], matched) for stream, matched in rows]
+
+    def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]:
+        """Return whether any order has this SKU, and whether any order ID starts with this text."""
+        [(has_sku, has_prefix)] = self._rows("match_sku_and_prefix", {"text": encoded})
+        return has_sku, has_prefix
 
     def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
@@ -103,6 +110,7 @@ class ReadModelQueries:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         after: tuple[str, str] | None = None,
         limit: int = 1000,
@@ -111,6 +119,7 @@ class ReadModelQueries:
         after_warehouse, after_sku = after or (None, None)
         arguments = {
             "sku": sku,
+            "skus": skus,
             "warehouse": warehouse,
             "after_warehouse": after_warehouse,
             "after_sku": after_sku,
@@ -122,6 +131,7 @@ class ReadModelQueries:
         self,
         *,
         sku: str | None = None,
+        skus: Sequence[str] | None = None,
         warehouse: str | None = None,
         delivery: str | None = None,
         after: tuple[str, str, str] | None = None,
@@ -129,10 +139,27 @@ class ReadModelQueries:
     ) -> list[query_interface.DeliveryRow]:
         """Return incoming deliveries. `after` is the last (warehouse, SKU, delivery) of the previous page."""
         cursor = dict(zip(("after_warehouse", "after_sku", "after_delivery"), after or ("", "", ""), strict=True))
-        arguments = {"sku": sku, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
+        arguments = {"sku": sku, "skus": skus, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
         with self._connection() as connection:  # not prepared, because the filters determine the best index
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [query_interface.DeliveryRow(*row) for row in rows]
+
+    def products(self, skus: Sequence[str]) -> list[tuple[str, str, int | None]]:
+        """Return (SKU, name or "", available units or None) for the SKUs that orders, stock or bundles know."""
+        return self._product_rows("known", skus=list(skus))
+
+    def similar_skus(self, sku: str, spellings: Sequence[str], *, limit: int) -> list[str]:
+        """Return the known SKUs among `spellings`, and those that sort next to `sku`. Case does not matter."""
+        return [row[0] for row in self._product_rows("similar", sku=sku, spellings=list(spellings), limit=limit)]
+
+    def skus_named(self, words: Mapping[str, str], *, limit: int) -> list[str]:
+        """Return the SKUs whose name contains all words, in any case. `words` has a regular expression for each.
+
+        LIKE is three to five times as fast as the expression, but the database lowercases only ASCII letters.
+        """
+        ascii_words = ["%" + re.sub(r"([\\%_])", r"\\\1", word.lower()) + "%" for word in words if word.isascii()]
+        patterns = [pattern for word, pattern in words.items() if not word.isascii()]
+        return [row[0] for row in self._product_rows("named", ascii_words=ascii_words, patterns=patterns, limit=limit)]
 
     def supplies(self, skus: Collection[str], order_ids: Collection[str]) -> Supplies:
         """Return the stock, queue and dated deliveries of these SKUs, with the places of these orders."""
@@ -190,6 +217,10 @@ class ReadModelQueries:
         statement = _ATTENTION[name].format(**_ATTENTION)
         with self._connection() as connection:
             return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
+
+    def _product_rows(self, name: str, **arguments: object) -> list[Any]:
+        with self._connection() as connection:  # not prepared, because a cached plan becomes slow as the tables grow
+            return connection.execute(_PRODUCTS[name], arguments, prepare=False).fetchall()
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         with self._connection() as connection:

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.commands.stock_command import StockPlan
 from orderwright.application.engine import promise_reader
-from orderwright.application.shipping import batch_shipping
+from orderwright.application.shipping import batch_shipping, packing
 from orderwright.application.stock.count_stock import CountHistory
 from orderwright.commands import CancelIncomingStock, DismissItem
 from orderwright.domain import stock_count
@@ -31,6 +31,7 @@ REGRESSION_SEEDS = (
     2030,
 )
 OLDER_ACTIONS = dict(list(ACTIONS.items())[: list(ACTIONS).index("ship_batch")])
+UNCHECKED_ACTIONS = {name: weight for name, weight in ACTIONS.items() if name != "ship_checked"}
 """A new action changes the history of every seed, so a seed that found a bug keeps the actions that it had."""
 
 amount_due = edits.amount_due
@@ -43,10 +44,10 @@ def play(seed, actions=ACTIONS):
         return model, model.run(actions=actions)
 
 
-def is_found(invariant, known_seed):
+def is_found(invariant, known_seed, actions=UNCHECKED_ACTIONS):
     """Try the seed that is known to find the bug. Search the others only if its history has changed."""
     for seed in [known_seed, *range(500)]:
-        if any(text.startswith(invariant) for text in play(seed)[1]):
+        if any(text.startswith(invariant) for text in play(seed, actions)[1]):
             if seed != known_seed:
                 print(f"Replace the seed {known_seed} with {seed} to save the search.")  # noqa: T201
             return True
@@ -57,7 +58,7 @@ def is_found(invariant, known_seed):
     "seed", [*range(6), *REGRESSION_SEEDS, *(pytest.param(seed, marks=pytest.mark.night) for seed in SLOW_SEEDS)]
 )
 def test_the_records_follow_the_goods_and_the_money(seed):
-    model, violations = play(seed)
+    model, violations = play(seed, UNCHECKED_ACTIONS if seed in REGRESSION_SEEDS else ACTIONS)
     assert not violations, "\n".join([*model.log, *violations])
 
 
@@ -105,7 +106,7 @@ def ignore_cancellations(view, edit):
     ("owner", "name", "bug", "expected", "seed"),
     [
         (scheduling, "owed_surplus", lambda _view: {}, "twice", 14),
-        (departures, "_unplanned_units", lambda *_: (), "twice", 6),
+        (departures, "_unplanned_units", lambda *_: (), "twice", 15),
         (departures, "_deduct_unplanned", lambda *_: (), "stock", 13),
         (stock_losses, "parcel_missed_by_count", lambda *_: None, "stock", 2016),
         (Order, "is_incomplete", lambda _order: False, "incomplete", 5),
@@ -118,7 +119,7 @@ def ignore_cancellations(view, edit):
         (CancelIncomingStock, "_plan", lambda *_: StockPlan(), "incoming", 1),
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
         (allocation, "_places", lambda *_: {}, "overtaken", 5),
-        (edits, "payment_must_wait", lambda _view: False, "early", 2018),
+        (edits, "payment_must_wait", lambda _view: False, "early", 84),
         (edits, "_spare", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),
@@ -135,6 +136,12 @@ def ignore_cancellations(view, edit):
 def test_the_model_finds_a_seeded_bug(monkeypatch, owner, name, bug, expected, seed):
     monkeypatch.setattr(owner, name, bug)
     assert is_found(expected, seed)
+
+
+@pytest.mark.night
+def test_the_model_finds_an_answer_that_counts_for_other_contents(monkeypatch):
+    monkeypatch.setattr(packing, "_question_revision", lambda *_: "any")
+    assert is_found("batch", 51, ACTIONS)
 
 
 @pytest.mark.night

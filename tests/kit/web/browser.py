@@ -24,7 +24,10 @@ class ParsedPage(HTMLParser):
             self.forms.append((attributes, {}))
         name = attributes.get("name")
         is_unchecked = attributes.get("type") in {"radio", "checkbox"} and "checked" not in attributes
-        if tag == "input" and name and not is_unchecked:
+        is_fallback = attributes.get("type") == "hidden" and (name or "").startswith("accepted:")
+        if is_fallback:  # the server reads the first value, which is that of a checked box before it
+            self.forms[-1][1].setdefault(name or "", attributes.get("value") or "")
+        elif tag == "input" and name and not is_unchecked:
             self.forms[-1][1][name] = attributes.get("value") or ""
         if tag == "select":
             self._select = name or ""
@@ -68,7 +71,7 @@ class Browser:
         """Fill in and post the form whose action starts with `action`. Page `path` must contain it or link to it."""
         page = self.page(path)
         if not any((form.get("action") or "").startswith(action) for form, _ in page.forms):
-            [link] = {link for link in page.links if link.startswith(action)}
+            [link] = {link.removesuffix("?scope=lines") for link in page.links if link.startswith(action)}
             page = self.page(link)
         [(form, values)] = [entry for entry in page.forms if (entry[0].get("action") or "").startswith(action)]
         return self.post(form["action"] or "", {**values, **fields})

@@ -41,6 +41,14 @@ class DashboardDriver:
     def click_link(self, link: str, *, beside: str = "") -> None:
         self._click(f"{_entry(beside)}//a[normalize-space()='{link}']")
 
+    def choose(self, link: str) -> None:
+        """Follow a link of the order page. If only a menu has it, open that menu first."""
+        path = f"//main//a[normalize-space(text())='{link}']"
+        await_that(lambda: bool(self.browser.find_elements(By.XPATH, path)), lambda: f"{link} in: {self.text()}")
+        if not self.browser.find_elements(By.XPATH, f"{path}[not(ancestor::details)]"):
+            self._click(f"({path})[1]/ancestor::details/summary")
+        self._click(path)
+
     def click_button(self, button: str, *, beside: str = "") -> None:
         self._click(_button(button, beside))
 
@@ -49,7 +57,7 @@ class DashboardDriver:
         button = self.button("Confirm")
         assert self.browser.find_element(By.TAG_NAME, "h1").text == effect
         ActionChains(self.browser, duration=0).double_click(button).perform()
-        self.wait_for_text(f"Effect: {effect}.")
+        self.wait_for_text(f"Summary: {effect}.")
 
     def invalid_field(self) -> tuple[str | None, str]:
         """Return the value and error message of the field that is marked invalid."""

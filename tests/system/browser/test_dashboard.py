@@ -52,7 +52,8 @@ def every_page(shop: DashboardServer) -> list[str]:
         shop.process_orders("DEAD", behavior=RISK_IS_DOWN)
     [(dead_letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
     parts = {"<key:order_id>": LONG_ID, "<int:dead_letter_id>": str(dead_letter_id), "<int:number>": "1"}
-    paths = [route.path for route in ROUTES if route.method == "GET" and not route.path.endswith(".csv")]
+    pages = [route for route in ROUTES if route.method == "GET" and route.name != "products"]  # that one returns JSON
+    paths = [route.path for route in pages if not route.path.endswith(".csv")]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
     return [*paths, f"/order/{LONG_ID}?reveal=1", f"/order/{LONG_ID}?as_of=0s", "/there-is-no-such-page"]
@@ -63,12 +64,10 @@ def test_operator_finds_and_retries_a_stuck_order(shop: DashboardServer, user: D
     shop.process_orders("WEB-2", behavior=RISK_IS_DOWN)
     user.start()
     user.click_link("Orders")
-    user.expand("Filters")
-    user.check("Needs attention")
-    user.click_button("Apply filter")
-    await_that(lambda: "WEB-1" not in user.wait_for_text("WEB-2", "could not assess the fraud risk"))
+    user.click_link("Needs attention")
+    await_that(lambda: "WEB-1" not in user.wait_for_text("WEB-2", "Could not assess the fraud risk"))
     user.click_link("WEB-2")
-    user.wait_for_text("Blocked: failed once to assess the fraud risk. An operator must review the failure.")
+    user.wait_for_text("Orderwright could not assess the fraud risk, and has stopped trying.")
     user.click_link("Review failure")
     user.wait_for_text("Retry preview")
     user.click_link("Retry")
@@ -87,6 +86,7 @@ def test_bulk_retry_can_be_stopped_and_restarted(shop: DashboardServer, user: Da
         return int(count)
 
     shop.process_orders(*(f"MANY-{number}" for number in range(100)), behavior=WRONG_AMOUNT_AUTHORIZED, sku="CUP")
+    user.button("System").click()
     user.click_link("Dead letters")
     user.click_link("100 dead letters")
     user.fill("their gateway is fixed", "Reason")
@@ -114,7 +114,8 @@ def test_look_role_sees_orders_without_personal_data_or_actions(
 ) -> None:
     shop.process_orders("SEEN")
     sign_in(Role.LOOK)
-    assert "Users" not in user.text()
+    user.button("System").click()
+    assert "Users" not in user.wait_for_text("Pipeline")
     user.click_link("Orders")
     user.click_link("SEEN")
     user.wait_for_text("Viewing personal data requires the operate role.")
@@ -129,15 +130,17 @@ def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
     shop.process_orders("OURS")
     shop.process_orders("DIED", behavior=RISK_IS_DOWN)
     sign_in(Role.OPERATE)
-    assert "Users" not in user.text()
+    user.button("System").click()
+    assert "Users" not in user.wait_for_text("Pipeline")
     user.click_link("Orders")
     user.click_link("OURS")
     user.click_link("Show personal data")
     user.wait_for_text("Berlin")
-    user.click_link("Hold")
+    user.choose("Hold")
     user.fill("customer called", "Note")
     user.click_button("Hold the order")
     user.wait_for_text("The order is on hold.", "On hold (other) until an operator releases it.")
+    user.button("System").click()
     user.click_link("Dead letters")
     assert not user.button("Apply to all").is_enabled()
     assert ("web:operate", "order OURS") in shop.rows("SELECT who, what FROM web_openings")
@@ -148,8 +151,10 @@ def test_administer_role_sees_users_and_runs_bulk_actions(
 ) -> None:
     shop.process_orders("LOST", behavior=RISK_IS_DOWN)
     sign_in(Role.ADMINISTER)
+    user.button("System").click()
     user.click_link("Users")
     user.wait_for_text("administer administer")
+    user.button("System").click()
     user.click_link("Dead letters")
     user.fill("order=LOST", "Filter")
     user.click_button("Apply filter")
@@ -177,6 +182,13 @@ def test_release_and_hold_work_with_the_keyboard_only(shop: DashboardServer, use
     user.tab_to("Release the order")
     user.keys(Keys.ENTER)
     user.wait_for_text("This hold is released.", "Waiting for the warehouse to ship parcel 1.")
+    user.tab_to("More actions")
+    user.keys(Keys.ENTER)
+    user.tab_to("Change address")
+    user.keys(Keys.ESCAPE)
+    assert "Change address" not in user.text()
+    user.keys(Keys.SPACE)
+    user.browser.execute_async_script("refresh(document.getElementById('live')).then(arguments[0])")
     user.tab_to("Hold")
     user.enter()
     user.tab_to("Hold reason")
@@ -216,11 +228,20 @@ def test_the_navigation_of_a_phone_has_one_row_and_a_system_menu(phone: None, us
     user.wait_for_text("Failed jobs and unreadable messages.")
 
 
+def test_the_system_pages_are_one_menu_on_a_desktop(user: DashboardDriver) -> None:
+    assert "Pipeline" not in user.text()
+    user.tab_to("System")
+    user.keys(Keys.ENTER)
+    user.tab_to("Pipeline")
+    user.enter()
+    user.wait_for_text("Last hour")
+
+
 def test_warehouse_actions_work_on_a_phone(shop: DashboardServer, phone: None, user: DashboardDriver) -> None:
     shop.process_orders("P-1", "P-2", sku="MUG")
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside="P-1")
-    user.confirm("Ship 2 \u00d7 MUG and capture EUR 5.00")
+    user.confirm("Ship 2 \u00d7 MUG and charge €5.00")
     user.click_link("Missing units", beside="P-2")
     user.fill("1", "of 2")
     user.click_button("Review")

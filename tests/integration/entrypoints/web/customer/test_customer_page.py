@@ -89,6 +89,14 @@ def site(database, tmp_path, monkeypatch):
         yield Site(database, tmp_path, stack, monkeypatch)
 
 
+def test_a_swap_by_sku_shows_the_remembered_name_as_text(site):
+    name = '<b>"Pot"</b> إبريق 急須'
+    site.submit("A-1", lines=[TEA | {"sku": "POT", "name": name}])
+    visitor = site.submit("A-2", run=False)
+    site.do(c.EditOrder("A-2", swap=[c.Swap(line=1, sku="POT")]))
+    assert name in visitor.get()
+
+
 def test_every_invalid_link_gives_the_same_404(site):
     first, second, erased = site.submit("A/1 ü"), site.submit("A-2"), site.submit("A-3")
     assert "Order A/1 ü" in first.get()
@@ -142,6 +150,9 @@ def test_the_postal_code_guards_the_address_and_the_actions(site):
     assert all("does not match" in elsewhere.unlock("E1 6AN") for _ in range(3))
     assert "too many attempts" in elsewhere.unlock("E1 6AN")
     assert "too many attempts" in elsewhere.unlock()
+    reloaded = site.visit("A-1")
+    assert "too many attempts" in reloaded.get()
+    assert 'name="postal_code"' not in reloaded.response.text
     assert "Too many requests" in elsewhere.get()
     proxied = {"headers": {"X-Forwarded-For": "192.0.2.1"}, "environ_base": {"REMOTE_ADDR": "127.0.0.1"}}
     assert "Order A-1" in elsewhere.get(**proxied)
@@ -188,7 +199,8 @@ def test_a_return_of_bundles_is_requested_once_and_ends_in_a_refund(site):
     site.do(c.ExpectStock("MAIN", "CUP", 5, delivery="D-1", date=day))
     visitor = site.submit("A-1", lines=[TEA, {"sku": "SET", "quantity": 2, "amount": 2000}], total=3500)
     assert re.search(
-        rf"Part of your order.*Track parcel.*Waiting for stock SET Expected in stock on \w+ {day.day},", visitor.get()
+        rf"Part of your order.*Track parcel.*Waiting for stock SET x 2 Expected in stock on \w+ {day.day},",
+        visitor.get(),
     )
     site.do(c.ReceiveStock("MAIN", "CUP", 5, delivery="D-1"))
     assert re.search("request your return before.*SET Up to 2", visitor.unlock())
@@ -263,7 +275,7 @@ def test_a_customer_cannot_cancel_a_packed_parcel(site):
 def test_a_pickup_order_shows_its_store_and_gets_no_return_label(site):
     visitor = site.submit("A-1", service="pick-up", language="de-AT")
     site.do(c.MarkReadyForPickup("A-1", parcel=1))
-    assert "Abholbereit <b>Tea</b> x 3 Filiale: MAIN" in visitor.get()
+    assert "Abholbereit <b>Tea</b> x 3 € 15,00 Filiale: MAIN" in visitor.get()
     site.do(c.MarkCollected("A-1", parcel=1))
     assert "Hidden Lane" not in visitor.unlock()
     assert "Rücksendung 1" in visitor.post("return", line_1=1, reason="other")
@@ -349,3 +361,10 @@ def test_all_texts_are_translated():
     templates = Path(customer.__file__).with_name("templates")
     english, german = (tomllib.loads((templates / name).read_text("utf-8")) for name in ("en.toml", "de.toml"))
     assert english.keys() == german.keys()
+
+
+def test_a_completed_return_names_its_fee(site):
+    visitor = site.submit("A-1")
+    site.pipeline.client.execute(c.CreateReturn("A-1", lines={1: 1}))
+    site.pipeline.client.execute(c.ReceiveReturn("A-1", number=1, restock=True, resolution="refund", fee=250))
+    assert "We have deducted a return fee of €2.50 from the refund." in visitor.get()

@@ -4,17 +4,18 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orderwright.application.amounts import parse_major_units
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.payments.commands import RefundOrder
-from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.web.dashboard.confirmation import TIMES
+from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser, ParsedPage
 
 
 @pytest.fixture
 def refunds(shop):
-    """Complete order o1 for EUR 44.99, and return a function that lists its approved refunds."""
+    """Complete order o1 for €44.99, and return a function that lists its approved refunds."""
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -23,26 +24,36 @@ def refunds(shop):
     return lambda: [refund.amount() for refund in shop.view("o1").payment.refunds.values()]
 
 
-@pytest.mark.parametrize(
-    ("text", "currency", "minor"),
-    [("20", "EUR", 2000), (" 20,5", "EUR", 2050), ("0.05", "EUR", 5), ("500", "JPY", 500), ("1.250", "KWD", 1250)],
-)
-def test_amounts_are_in_major_units(text, currency, minor):
-    assert parse_major_units(text, currency) == minor
+def test_reviews_name_the_products_and_warn_only_of_what_cannot_be_undone(shop, admin, database):
+    name = 'Чашка <b>"EUR 5.00"</b>'
+    shop.receive("cup")
+    shop.receive("pot")
+    cups = OrderLine(number=1, sku="cup", quantity=2, amount=200_000, name=name)
+    shop.place_lines("o1", cups, OrderLine(number=2, sku="pot", quantity=1, amount=3000))
+    shop.worker()
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
+    catch_up(database)
 
+    def review(path, **fields):
+        return " ".join(ParsedPage(admin.review(path, path, **fields).text).text.split())
 
-@pytest.mark.parametrize(
-    ("text", "currency"),
-    [*((text, "EUR") for text in ("1,000", "1.000", "1 000", "1e3", "-5", "0")), ("5.0", "JPY"), ("1,250", "KWD")],
-)
-def test_ambiguous_amounts_are_rejected(text, currency):
-    with pytest.raises(CommandRefused):
-        parse_major_units(text, currency)
+    cup = f"1 {TIMES} {name} (cup)"
+    refund = review("/refund/o1", **{"line-1": "1"})
+    assert f"Refund €1,000.00 for {cup} Reason" in refund
+    assert "This cannot be undone." in refund
+    new_return = review("/create-return/o1", **{"line-1": "1", "line-2": "1"})
+    assert f"Create a return for 2 units {cup}1 {TIMES} pot" in new_return
+    adjustment = review("/stock/adjust", sku="cup", direction="add", quantity="1", note="found")
+    assert f"Add {cup} at MAIN" in adjustment
+    assert "undone" not in new_return + adjustment
+    admin.submit("/order/o1", "/create-return/", **{"line-1": "1"})
+    catch_up(database)
+    assert f"Return 1 awaiting goods 1 {TIMES} {name} cup" in " ".join(admin.page("/returns").text.split())
 
 
 def test_released_refund_form_keeps_minor_units_and_needs_no_review(refunds, admin):
     form = {"id": "0" * 32, "what": "amount", "amount": "20", "reason": "goodwill"}
-    assert "Refund EUR 0.20" in admin.follow(admin.post("/refund/o1", form))
+    assert "Refund €0.20" in admin.follow(admin.post("/refund/o1", form))
     assert refunds() == [20]
 
 
@@ -69,7 +80,7 @@ def test_edit_returns_to_the_form_and_concurrent_confirmations_apply_once(refund
     tabs = [Browser(dashboard).open_startup_link(dashboard) for _ in range(3)]
     with ThreadPoolExecutor() as pool:
         results = list(pool.map(lambda tab: tab.follow(tab.confirm(review)), tabs))
-    assert all("Effect: Refund EUR 20.00." in result for result in results)
+    assert all("Summary: Refund €20.00." in result for result in results)
     assert refunds() == [2000]
 
 
@@ -90,7 +101,7 @@ def test_change_between_the_last_dry_run_and_the_write_asks_again(refunds, shop,
 
     monkeypatch.setattr(CommandHandler, "execute", refund_first)
     again = admin.confirm(review)
-    assert "Refund EUR 40.00" in again.text
+    assert "Refund €40.00" in again.text
     assert refunds() == [499]
     admin.confirm(again)
     assert refunds() == [499, 4000]

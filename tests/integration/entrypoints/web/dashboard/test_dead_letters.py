@@ -25,7 +25,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresPipeline, 
 
 def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresPipeline, admin: Browser) -> None:
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
-    page = " ".join(admin.page("/order/o1").text.split())
+    page = " ".join(admin.page("/order/o1?events=all").text.split())
     assert "Assess the fraud risk failed 1" in page
     assert "Retry requested" in admin.follow(admin.submit("/order/o1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))
@@ -49,7 +49,7 @@ def test_operator_resolves_an_unknown_outcome(
     contradictory = admin.review("/dead-letter/1", "/resolve/", happened="no", reference="cap_1", note="checked")
     assert 'id="error-reference"' in contradictory.text
     review = admin.confirm(contradictory, happened=happened, reference="cap_1" if happened == "yes" else "")
-    effect = "EUR 44.99 captured" if happened == "yes" else "the capture call had no effect"
+    effect = "€44.99 captured" if happened == "yes" else "the capture call had no effect"
     assert effect in review.text
     assert event not in shop.event_types("o1")
     assert effect in admin.follow(admin.confirm(review))

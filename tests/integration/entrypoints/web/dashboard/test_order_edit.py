@@ -12,9 +12,15 @@ from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from tests.kit.orders import an_order
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive, order_placed_request
-from tests.kit.web.browser import ParsedPage
+from tests.kit.web.browser import Browser, ParsedPage
 
-LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7.00"}
+LID = {"new_line_1_sku": "lid", "new_line_1_units": "1", "new_line_1_price": "7"}
+
+
+@pytest.fixture
+def admin(make_dashboard):
+    dashboard = make_dashboard(products={sku: {} for sku in ("lid", "mug", "vase")})
+    return Browser(dashboard).open_startup_link(dashboard)
 
 
 @pytest.fixture
@@ -40,10 +46,15 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
         preview = admin.review("/order/1", "/edit/", **fields)
         assert shop.view("1").order.edits == ()
         done, again = admin.confirm(preview), admin.confirm(preview)
-    for text in ("new total of EUR 48.65", "EUR 3.66 is charged", f"Out of stock: 1 {TIMES} vase", "parcel 1 change"):
+    for text in (
+        "new total of €48.65",
+        "€3.66 is charged",
+        f"Out of stock1 {TIMES} vase",
+        "Parcel 1Its contents change",
+    ):
         assert text in ParsedPage(preview.text).text
     pending = admin.follow(again)
-    assert ("already submitted" in pending, "EUR 3.66 pending" in pending, "Edit items" in pending) == (
+    assert ("already submitted" in pending, "€3.66 pending" in pending, "Edit items" in pending) == (
         True,
         True,
         False,
@@ -51,7 +62,7 @@ def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_log
     finish_edit(shop)
     page = admin.get("/order/1").text
     assert "tok_second" not in str([logs, done.headers, ParsedPage(preview.text).forms[-1][0], page])
-    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 captured EUR 3.66"):
+    for text in ("1 removed by edit 1", "1 replaced by edit 1", "Payment for edit 1 charged €3.66"):
         assert text in words(ParsedPage(page).text)
 
 
@@ -59,7 +70,7 @@ def test_the_pick_list_and_the_parcel_page_show_what_an_edit_changed(shop, place
     shop.handler.execute(commands.EditOrder("1", swap=[commands.Swap(line=2, sku="lid")]), actor="colleague")
     drive(shop, lambda: shop.event_types("1").count("PickAccepted") == 2, wake_ready_jobs=True)
     catch_up(database)
-    change = "it is packed, take out 1 x pot and put in 1 x lid"
+    change = f"it is packed, take out 1 {TIMES} pot and put in 1 {TIMES} lid"
     for path in ("/warehouse", "/warehouse/parcel/1/1"):
         assert f"Changed. If {change}" in words(ParsedPage(admin.get(path).text).text)
 
@@ -78,7 +89,7 @@ def test_a_conflict_keeps_the_input_and_needs_a_new_review(shop, placed, admin):
 def test_invalid_input_is_shown_at_its_field(shop, admin):
     shop.place("1")
     for fields, name in (
-        (LID | {"new_line_1_price": "7"}, "new_line_1_price"),
+        (LID | {"new_line_1_price": "7.000"}, "new_line_1_price"),
         (LID | {"new_line_1_units": ""}, "new_line_1_units"),
         ({"line_1_price": "5.00"}, "line_1_sku"),
         ({"line_1_sku": "lid", "line_1_units": "0"}, "line_1_units"),
@@ -99,7 +110,7 @@ def test_a_refused_edit_shows_its_reason_and_can_be_dismissed(shop, placed, admi
     for part in (
         "not applied, because its payment failed",
         "Payment for edit 1 failed",
-        "second payment for edit 1: de",
+        "declined the payment for edit 1",
     ):
         assert part in text
     assert admin.submit("/order/1", "/dismiss/", note="told the customer").status_code == 303
@@ -118,7 +129,7 @@ def test_the_lines_and_the_breakdown_add_up_after_an_edit_of_a_discounted_order(
     finish_edit(shop)
     table = admin.get("/order/1").text.partition("<tbody>")[2].partition("</table>")[0]
     items, breakdown = (
-        [int(re.sub(r"[^\d-]", "", cell)) for cell in re.findall(r'class="number">([^<]*EUR[^<]*)</tr>', part)]
+        [int(re.sub(r"[^\d-]", "", cell)) for cell in re.findall(r'class="number">([^<]*€[^<]*)</tr>', part)]
         for part in table.split("<tfoot>")
     )
     assert (items, breakdown) == ([667, 0, 333, 700], [1700, 499, -400, 300, 2099])

@@ -101,9 +101,9 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
             .stdout
             for name in ("show", "timeline")
         ]
-        return [admin.page("/order/o1?reveal=1").text, *cli]
+        return [admin.page("/order/o1?reveal=1&events=all").text, *cli]
 
-    assert "cus_" not in admin.page("/order/o1").text
+    assert "cus_" not in admin.page("/order/o1?events=all").text
     assert all("cus_first" in text and "cus_second" in text for text in outputs()[:2])
     shop.store.person_keys.destroy([shop.view("o1").order.placed.customer])
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:  # without cached keys
@@ -115,7 +115,7 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
 def test_order_page_hides_the_customer_id_of_storage_format_1(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     assert not shop.view("o1").order.placed.person.owner
-    assert '"customer": "sealed"' in admin.page("/order/o1").text
+    assert '"customer": "sealed"' in admin.page("/order/o1?events=all").text
 
 
 def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Browser) -> None:
@@ -124,8 +124,9 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresPipeline, admin: Bro
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = admin.page("/order/dead").text
-    assert "Blocked: failed once to assess the fraud risk" in page
-    assert "nonsense" in page
+    assert "Orderwright could not assess the fraud risk, and has stopped trying." in page
+    assert "Poison" not in page.partition("Timeline")[0]
+    assert "Poison: nonsense" in admin.page("/order/dead?events=all").text.partition("Timeline")[0]
     assert "Next step: assess the fraud risk" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     assert "Waiting for 1 h to assess the fraud risk: processing is delayed" in admin.page("/order/new").text
@@ -135,8 +136,8 @@ def test_order_page_shows_an_open_circuit_breaker(shop: PostgresPipeline, runtim
     shop.place("o1")
     runtime.breakers.control().force("risk", State.OPEN, duration=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
-    assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
-    assert "they called" in page
+    assert "Waiting to assess the fraud risk, because requests to the risk service are paused." in page
+    assert "they called" in admin.page("/order/o1?events=all").text
 
 
 def test_order_ids_with_special_characters_have_a_page(shop: PostgresPipeline, admin: Browser) -> None:
@@ -218,14 +219,14 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
-    page = admin.page("/order/o1").text
-    assert "Finished (" in page
+    page = admin.page("/order/o1?events=all").text
+    assert "This order is complete." in page
     assert "took " in page
     assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == [
         "/create-return/o1",
+        "/resolve-parcel/1/o1",
         "/refund/o1",
         "/warehouse/parcel/1/o1",
-        "/resolve-parcel/1/o1",
         "/parcel/1/o1",
         "/shipped/1/o1",
     ]
@@ -238,7 +239,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresPipeline, ad
     assert "Refund requested" in admin.follow(
         admin.submit("/order/o1", "/refund/", **{"scope": "lines", "line-1": "1"})
     )
-    assert "EUR 5.00" in admin.page("/order/o1").text
+    assert "€5.00" in admin.page("/order/o1").text
 
 
 def test_unpaid_parcel_can_be_marked_paid_elsewhere(
@@ -257,7 +258,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), wake_ready_jobs=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
-    assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle EUR 44.99." in admin.follow(
+    assert "Recorded as paid elsewhere. Summary: Mark as paid elsewhere and settle €44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
@@ -270,7 +271,7 @@ def test_address_change_is_validated_and_redacted(shop: PostgresPipeline, admin:
     moved = admin.submit("/order/o1", "/address/", **{**address, "country": "US"}, note="she has moved")
     assert "the new address" in admin.follow(moved)
     for text in ("Wall Street 8", "she has moved"):
-        assert text not in admin.page("/order/o1").text
+        assert text not in admin.page("/order/o1").text + admin.page("/order/o1?events=all").text
         assert text in admin.page("/order/o1?reveal=1").text
 
 
@@ -328,7 +329,7 @@ def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin)
     stored = [("payment-o1", event) for event in events]
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Net captured EUR 39.99 Capture at provider EUR 44.99 Refund at provider EUR 5.00" in page
+    assert "Net paid €39.99 Charge at provider €44.99 Refund at provider €5.00" in page
 
 
 def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
@@ -342,10 +343,10 @@ def test_releasing_a_refunded_order_needs_confirmation(shop, admin):
     shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
     shop.handler.execute(HoldOrder("o1", reason=HoldReason.PAYMENT_REVIEW), actor="ada")
     page = " ".join(admin.page("/order/o1").text.split())
-    assert "Paid at checkout EUR 44.99" in page
-    assert "Net captured EUR 0.00" in page
+    assert "Paid at checkout €44.99" in page
+    assert "Net paid €0.00" in page
     review = admin.review("/order/o1", "/release/")
-    assert "Release the hold and ship goods worth EUR 44.99 unpaid" in review.text
+    assert "Release the hold and ship goods worth €44.99 unpaid" in review.text
     assert shop.view("o1").order.holds
     assert "This hold is released." in admin.follow(admin.confirm(review))
     assert not shop.view("o1").order.holds

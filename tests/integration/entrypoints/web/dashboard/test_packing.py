@@ -99,6 +99,10 @@ def test_each_code_is_counted_or_refused(packer, shop):
     for code, expected in (
         ("0036000291452", f"Scanned 1 {TIMES} cup"),
         ("jug", "Refused: wrong item"),
+        ("CUP", "Refused: CUP differs from cup in upper and lower case"),
+        ("2*Cup", "Refused: Cup differs from cup in upper and lower case"),
+        ("o1", "Refused: o1 is the order number"),
+        ("2*", "Refused: 2* is only a quantity"),
         ("set", "Refused: set is a bundle"),
         ("4006381333931", "could be lid or pot"),
         (other, "finish this parcel first"),
@@ -177,7 +181,7 @@ def test_the_routes_that_warehouse_staff_can_use():
     assert names[Role.LOOK] == {
         *("attention", "orders", "export", "search", "order", "warehouse", "parcel_page", "returns", "steps"),
         *("dead_letters", "dead_letter", "pipeline", "stock", "incoming", "reports", "settings"),
-        *("today", "search_help"),
+        *("today", "search_help", "products"),
     }
     actions = ("shipped", "ready", "collected", "short", "receive", "adjust", "count", "transfer")
     actions += ("expect", "change_incoming", "cancel_incoming")
@@ -190,5 +194,5 @@ def test_the_routes_that_warehouse_staff_can_use():
 
 def test_warehouse_staff_cannot_reveal_personal_data(packer):
     packer.submit()
-    assert "Test Street" not in packer.browser.page("/order/o1").text
-    assert "requires the `operate` role" in packer.browser.page("/order/o1?reveal=1", 409).text
+    assert "Test Street" not in packer.browser.page("/order/o1?events=all").text
+    assert "requires the operate role" in packer.browser.page("/order/o1?reveal=1", 409).text

@@ -9,6 +9,7 @@ from orderwright import commands as c
 from orderwright.application.shipping.packing import PackParcel
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
+from orderwright.entrypoints.web.dashboard import formatting
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.kit.postgres.projections import catch_up
@@ -18,6 +19,7 @@ from tests.kit.web.users import PASSWORD, add_users
 
 ZONE = "Asia/Tokyo"
 LATER, EARLIER = (str(datetime.now(UTC).date() + timedelta(days=days)) for days in (7, -7))
+LATER_SHOWN, EARLIER_SHOWN = (formatting.day(datetime.fromisoformat(day).date()) for day in (LATER, EARLIER))
 ALLOCATION = {Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}
 CUPS = {"warehouse": "north", "sku": "cup"}
 
@@ -41,7 +43,7 @@ def count(staff, **fields):
     return staff.review("/stock/count", "/stock/count", **CUPS, **fields)
 
 
-def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff):
+def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff, database):
     assert "a number is required" in text(count(staff, quantity=" "))
     review = count(staff, quantity="47")
     assert "Record a count of 47 and write off 3 x cup at north The stock on hand changes from 50 to 47" in text(review)
@@ -53,6 +55,7 @@ def test_a_count_keeps_the_receipts_after_its_preview_or_its_time(shop, staff):
     hour_ago = f"{datetime.now(ZoneInfo(ZONE)) - timedelta(hours=1):%Y-%m-%dT%H:%M}"
     assert "a later count" in text(count(staff, quantity="47", at=hour_ago))
     shop.receive("pot", 5)
+    catch_up(database)
     staff.follow(staff.submit("/stock/count", "/stock/count", sku="pot", quantity="2", at=hour_ago))
     assert shop.stock("pot").on_hand == 7
 
@@ -97,21 +100,23 @@ def test_an_unknown_sku_is_dismissed_from_the_home_page(shop, database, admin):
 def test_a_delivery_is_expected_changed_received_in_parts_and_cancelled(shop, database, staff):
     def act(action, **fields):
         catch_up(database)
-        return staff.review("/stock/incoming", f"/stock/{action}", **fields)
+        links = staff.page("/stock/incoming").links
+        [form] = [link for link in links if link.startswith(f"/stock/{action}") and "all=1" not in link]
+        return staff.review(form, f"/stock/{action}", **fields)
 
     review = act("expect", **CUPS, quantity="10", delivery="PO 1/2", date=EARLIER)
-    assert f"Expect 10 x cup at north on {EARLIER} in delivery PO 1/2" in text(review)
+    assert f"Expect 10 x cup at north on {EARLIER_SHOWN} in delivery PO 1/2" in text(review)
     staff.follow(staff.confirm(review))
     catch_up(database)
     assert "overdue" in staff.page("/stock/incoming").text
     review = act("change-incoming", quantity="12", date=LATER)
-    assert f"This replaces the 10 unit(s) that are expected on {EARLIER}" in text(review)
+    assert f"This replaces the 10 units that are expected on {EARLIER_SHOWN}" in text(review)
     staff.follow(staff.confirm(review))
     assert "Add 12 x cup at north, leaving none outstanding" in text(act("receive"))
     assert "overdue" not in staff.page("/stock/incoming").text
 
     staff.follow(staff.confirm(act("receive", quantity="4")))
-    assert "if more have arrived, enter a new part ID" in text(act("receive", quantity="4"))
+    assert "if more have arrived, enter their delivery note number" in text(act("receive", quantity="4"))
     assert "leaving 4 outstanding" in staff.follow(staff.confirm(act("receive", quantity="4", part="2")))
     assert "Stop expecting cup at north" in staff.follow(staff.confirm(act("cancel-incoming")))
     assert (shop.stock().on_hand, dict(shop.stock().incoming)) == (58, {})
@@ -129,7 +134,7 @@ def test_a_transfer_is_in_transit_until_it_is_lost_or_returned(shop, database, s
     assert "give a further transfer a new ID" in text(transfer("south"))
     catch_up(database)
     assert "5 in transit" in staff.page("/stock").text
-    assert LATER in staff.follow(staff.submit("/stock/incoming", "/stock/change-incoming", date=LATER))
+    assert LATER_SHOWN in staff.follow(staff.submit("/stock/incoming", "/stock/change-incoming", date=LATER))
 
     undecided = staff.review("/stock/incoming", "/stock/cancel-incoming")
     assert "say whether they are lost" in text(undecided)

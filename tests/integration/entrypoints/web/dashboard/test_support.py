@@ -1,7 +1,7 @@
 """What support staff use in the dashboard: search, the shop's day, comments and the wording of an order."""
 
 import re
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from orderwright import Client, commands
 from orderwright.application.time_input import start_of_day
@@ -90,13 +90,49 @@ def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_da
     }
     assert figures == {
         "Orders 4": ["gone", "half", "held", "yen"],
-        "Revenue EUR 79.98": ["half", "held"],
-        "Revenue JPY 1499": ["yen"],
+        "Revenue €79.98": ["half", "held"],
+        "Revenue ¥1,499": ["yen"],
         "Parcels to ship 3": ["half", "old", "yen"],
         "Late parcels 1": ["old"],
         "Backorders 2": ["half", "held"],
     }
     assert "must be a currency code" in admin.page("/orders?revenue=%00", 409).text
+
+
+def test_the_trend_compares_two_weeks_by_the_shops_days_and_keeps_currencies_apart(
+    shop, database, make_dashboard, monkeypatch
+):
+    orders = {  # New York leaves daylight saving time on November 1
+        "today": ("2026-11-03 00:00-05", "EUR"),
+        "long-day": ("2026-11-01 23:59-05", "EUR"),
+        "yen": ("2026-11-01 00:00-04", "JPY"),
+        "first": ("2026-10-21 00:00-04", "EUR"),
+        "later-that-day": ("2026-10-20 12:01-04", "EUR"),
+        "earlier": ("2026-10-20 11:59-04", "EUR"),
+        "earliest": ("2026-10-07 00:00-04", "EUR"),
+        "too-old": ("2026-10-06 23:59-04", "EUR"),
+    }
+    shop.place(*reversed(orders))
+    catch_up(database)
+    for order_id, values in orders.items():
+        shop.store.sql(
+            "UPDATE order_summary_v1 SET placed_at = %s, currency = %s WHERE order_id = %s", *values, order_id
+        )
+    dashboard = make_dashboard(time_zone="America/New_York")
+    admin = Browser(dashboard).open_startup_link(dashboard)
+    queries = dashboard._services.runtime.queries
+    monkeypatch.setattr(queries, "now", lambda: datetime.fromisoformat("2026-11-03 17:00Z"))
+    page = " ".join(admin.page("/attention").text.split())
+    for text in (
+        "Orders 4 +100% against 2 in the 14 days before",
+        "Revenue in EUR €134.97 +50% against €89.98 in the 14 days before",
+        "Revenue in JPY ¥4,499 None in the 14 days before",
+        "Nov 3, 2026 1 €44.99 ¥0 Nov 2, 2026 0 €0.00 ¥0 Nov 1, 2026 2 €44.99 ¥4,499",
+    ):
+        assert text in page
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = '2026-11-03 12:00Z' WHERE order_id = 'first'")
+    by_day = list(queries.shop_day().trends[0].by_day.values())
+    assert (by_day[0], by_day[-1]) == (1, 2)  # past days come from the cache, and today does not
 
 
 def test_an_order_is_described_in_shop_words(shop, admin):
@@ -106,11 +142,11 @@ def test_an_order_is_described_in_shop_words(shop, admin):
     drive(shop, lambda: "Delivered" in shop.event_types("o1"), wake_ready_jobs=True)
     shop.handler.execute(commands.CancelOrder("o1"), actor="staff")
     drive(shop, lambda: shop.closed("o1") and shop.is_idle(), wake_ready_jobs=True)
-    page = admin.get("/order/o1").text
+    page = admin.get("/order/o1?events=all").text
     headlines = ParsedPage("".join(re.findall("<summary>.*</summary>", page))).text
     assert not re.findall(r"key |o1\+1|took |Step succeeded|partially", headlines)
     assert "captured for parcel 1" in headlines
-    assert "Finished (delivered, except for the cancelled units)" in page
+    assert "This order is complete, except for the cancelled items." in page
     assert shop.view("o1").order.closed == "partially_delivered"
 
 
@@ -120,7 +156,7 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     text = "<b>Asked</b> for a callback"
     form = next(values for form, values in admin.page("/order/o1").forms if form["action"] == "/comment/o1")
     hidden = admin.follow(admin.post("/comment/o1", {**form, "note": text}))
-    assert re.search(r"Comment added · web · \d{4}-", hidden)
+    assert re.search(r"Comment added · A staff member · \w{3} \d+, \d{4}, \d\d:\d\d", hidden)
     assert "callback" not in hidden + repr(shop.store.read_orders(["o1"]))
     assert "already submitted" in admin.follow(admin.post("/comment/o1", {**form, "note": text}))
     assert text in admin.follow(admin.submit("/order/o1?reveal=1", "/comment/", note="second"))
@@ -137,5 +173,5 @@ def test_a_comment_is_encrypted_exported_and_erased(shop, database, admin, runti
     runtime.storage.person_keys().destroy(list(customer.owners))
     restarted = make_dashboard()  # without cached keys
     admin = Browser(restarted).open_startup_link(restarted)
-    assert "callback" not in admin.page("/order/o1?reveal=1").text
+    assert "callback" not in admin.page("/order/o1?reveal=1&events=all").text
     assert "was erased" in admin.submit("/order/o1", "/comment/", note="late").text

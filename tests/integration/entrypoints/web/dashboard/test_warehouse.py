@@ -51,12 +51,14 @@ def test_entered_label_details_are_sent_to_the_carrier(shop, database, make_dash
     assert "the weight" in browser.page("/order/o1").text
     for invalid in ({}, {"weight_g": "1.5"}, {"size_cm": "30 x 20"}, {"hs-1": "69", "origin-1": "PT"}):
         assert browser.submit("/order/o1", "/label-details/1/o1", **invalid).status_code == 409
-    values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt"}
+    values = {"weight_g": "760", "size_cm": "30 x 20 x 10.5", "hs-1": "691200", "origin-1": "pt", "price-1": "20"}
+    values |= {"hs-2": "691200", "origin-2": "pt", "value-2": "20"}  # the released field is in minor units
     values |= {"service": "USPS:Priority", "export_exemption": "NOEEI 30.36"}
     assert "were saved" in browser.follow(browser.submit("/order/o1", "/label-details/1/o1", **values))
     drive(shop, lambda: shop.closed("o1"), wake_ready_jobs=True)
     request, _ = shop.world.requests(BuyLabel)[-1]
     assert (request.weight_g, request.size_cm, request.items[0].origin_country) == (760, (30, 20, 10.5), "PT")
+    assert [entry.unit_value for entry in shop.view("o1").fulfillments[1].details.customs] == [2000, 20]
     assert (request.chosen_service, request.export_exemption) == ("USPS:Priority", "NOEEI 30.36")
 
 
@@ -141,11 +143,11 @@ def test_removed_units_that_left_are_reported_and_charged(
     settle(shop, lambda view: view.order.cancelled and view.fulfillments[1].picking)  # with its new label
     catch_up(database)
     assert "of 1 pot" in packer.page("/shipped/1/o1").text
-    packer.submit("/attention", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
+    packer.submit("/shipped/1/o1", "/shipped/1/o1", **{"line-1": "3", "line-2": "1"})
     settle(shop, lambda view: view.payment.voided)
     catch_up(database)
     assert "Resolve payment" in packer.page("/order/o1").text
-    assert "try to charge EUR 30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
+    assert "try to charge €30.00" in packer.follow(packer.submit("/attention", "/collect/o1"))
     settle(shop, lambda view: view.payment.captured_total() == 4499)
 
 

@@ -107,7 +107,7 @@ def test_a_rejection_is_shown_without_personal_data(shop, account, start):
     street = shop.world.key_store.decrypt_person(example_personal_data("")).ship_to.street
     account.faults["buy"].append(error(422, "SHIPMENT.POSTAGE.FAILURE", f"No service to {street.upper()}"))
     start()
-    assert "SHIPMENT.POSTAGE.FAILURE: [encrypted note]" in problems(shop)
+    assert "(shipment postage failure)" in problems(shop)
     [note] = shop.view("o1").process.messages.values()
     assert shop.world.key_store.decrypt_note(note) == f"No service to {street.upper()}"
 
@@ -261,7 +261,7 @@ def test_entered_customs_data_is_sent_although_no_border_requires_it(shop, accou
 def test_an_address_hold_shows_the_code_of_the_carrier(shop, account, start):
     account.refusals = {"USPS": "ADDRESS.VERIFY.FAILURE"}
     start()
-    assert "ADDRESS.VERIFY.FAILURE" in problems(shop)
+    assert "address verify failure" in problems(shop)
 
 
 def test_a_label_waits_for_funds_without_using_attempts_even_after_the_key_window(shop, account, start):
