@@ -67,7 +67,8 @@ def _rows(
     period: Period,
 ) -> Iterator[ShipmentRow]:
     _, order_id, number = parse_stream(recorded.stream)
-    event, warehouse = recorded.event, parcel.warehouse()
+    event = recorded.event
+    warehouse = parcel.warehouse()
     shown = parcel.as_shipped()
     carrier, tracking = (shown.carrier, shown.tracking or "") if shown.is_numbered else ("", "")
     is_unplanned = isinstance(event, SentAnyway)
