@@ -1,6 +1,6 @@
 """Commands that record what staff have put into a parcel's box.
 
-A parcel can change after staff could have picked it. Whoever ships it then answers a `Question`, which is recorded like
+A parcel can change after staff could have picked it. The packer then answers a `Question`, which is recorded like
 a scan of the box. If the parcel leaves without the answer, the needs-attention list asks instead.
 """
 
@@ -179,7 +179,7 @@ class ShipPackedParcel(ShipCheckedParcel):
 
 
 def question_for_packer(view: OrderView, number: int) -> Question | None:
-    """Return what to ask whoever ships the parcel now. Nobody is asked about a parcel that must not leave."""
+    """Return the question for the packer, or None if there is none or the parcel must not leave."""
     if reason_not_to_pack(view, number):
         return None
     change = change_to_check(view, number)
