@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 
 import psycopg
 
-from benchmarks import checkout, growth
+from benchmarks import checkout, deployed, growth
 from benchmarks.backorders import measure_backorders
 from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
@@ -79,11 +79,18 @@ def measure_ratios(*, spoil: bool) -> list[Ratio]:
 
 
 def checkout_ratios() -> list[Ratio]:
-    """Detect the loss of shared commits, without which 64 clients reach a third of the rate of a file."""
+    """Detect the loss of shared commits, without which 64 clients reach a third of the rate of a file.
+
+    Also detect expensive label files.
+    """
     load = checkout.Load(orders=CHECKOUT_ORDERS)
     loads = load, replace(load, clients=64), replace(load, clients=64, units=CHECKOUT_ORDERS // 10)
     file, clients, flash = (sum(checkout.measure(item).result.cpu_ms.values()) for item in loads)
+    without_labels = deployed.measure(deployed.Deployment(orders=CHECKOUT_ORDERS, label_bytes=0))
     return [
+        Ratio(
+            name="CPU time per order, label files / none", value=file / sum(without_labels.cpu_ms.values()), bound=2.0
+        ),
         Ratio(name="CPU time per order, 64 HTTP clients / file", value=clients / file, bound=2.0),
         Ratio(name="CPU time per order, flash sale / 64 HTTP clients", value=flash / clients, bound=1.5),
     ]

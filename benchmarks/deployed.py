@@ -1,7 +1,8 @@
 """Measure the throughput of a deployment with default settings, from the first submission to the last closed order.
 
 Two workers, a relay and a projector run as separate processes, with a durable PostgreSQL server and the HTTP simulator.
-`orderwright submit` sends the Northwind sample orders, repeated under new IDs. All their lines are in stock.
+`orderwright submit` sends the Northwind sample orders, repeated under new IDs. All their lines are in stock. The
+carrier returns a label file of `LABEL_BYTES` for each order.
 
 In the cases `rate-limit` and `concurrency-limit`, the payment service accepts 100 requests per second or 20 at once. It
 rejects further requests with 429 and `Retry-After: 1`. The service's utilization is measured from its first to its last
@@ -26,6 +27,7 @@ from typing import Any, LiteralString
 import orjson
 import psycopg
 
+from benchmarks.flow import LABEL_BYTES
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -51,6 +53,7 @@ PAYMENT_CALLS = """
 class Deployment:
     """The configuration of one measurement.
 
+    - `label_bytes`: the size of each label file, or 0 for a carrier that returns none.
     - `payment_capacity`: the limits of the payment service, `per_s` and `concurrent`.
     - `executable`: the `orderwright` command to measure. The simulator always comes from this checkout.
     - `environment`: additional environment variables for all commands.
@@ -60,6 +63,7 @@ class Deployment:
 
     orders: int
     latency_ms: int = 0
+    label_bytes: int = LABEL_BYTES
     payment_capacity: Mapping[str, int] = field(default_factory=dict)
     executable: Path = Path(sys.executable).with_name("orderwright")  # noqa: RUF009 - immutable
     environment: Mapping[str, str] = field(default_factory=dict)
@@ -94,7 +98,8 @@ def deploy(deployment: Deployment) -> Iterator["Pipeline"]:
         database_directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
         dsn = stack.enter_context(EmbeddedPostgres(database_directory)).dsn
         capacity = {"payments": deployment.payment_capacity} if deployment.payment_capacity else {}
-        simulator = Simulator(directory, latency={"fixed_ms": deployment.latency_ms}, capacity_of=capacity)
+        latency = {"fixed_ms": deployment.latency_ms}
+        simulator = Simulator(directory, latency=latency, capacity_of=capacity, label_bytes=deployment.label_bytes)
         stack.callback(simulator.kill)
         yield Pipeline(deployment, dsn, simulator, stack)
 
@@ -161,6 +166,9 @@ class Pipeline:
         if backordered:
             (elapsed_s,) = self.row(UNTIL_LAST_EVENT)
         assert self.simulator.rows("SELECT count(*), count(DISTINCT order_id) FROM captures") == [(shipped, shipped)]
+        label_bytes = self._deployment.label_bytes
+        (labels,) = self.row("SELECT count(*) FROM label_documents WHERE length(ciphertext) >= %s", label_bytes)
+        assert labels == (shipped if label_bytes else 0), f"{labels} label files are stored for {shipped} orders"
         ((calls, rejected, calling_s),) = self.simulator.rows(PAYMENT_CALLS)
         return Result(
             orders_per_s=orders / elapsed_s,

@@ -4,6 +4,7 @@ Timing runs from the first message that tells a worker about a job to the last `
 which is in stock. CPU time covers only the workers and PostgreSQL, so it remains meaningful on a shared machine.
 
 An order has 17 events and 7 service calls, with `fsync` and `synchronous_commit` on and notifications over `pgmq://`.
+The HTTP simulator returns a label file, and in-process gateways return none.
 Orders use 50 SKUs. A Python built without `--enable-optimizations` halves the rate of function calls, which lowers
 throughput by a seventh with in-process gateways and by a fifth over HTTP.
 """
@@ -40,10 +41,16 @@ from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.kit.servers.simulator import Simulator
 
 SKUS = 50
 CUSTOMERS = 1000
 ADDRESS = Address(name="Ada Example", street="Main Street 1", city="Berlin", country="DE", postal_code="10115")
+LABEL_BYTES = 26_000
+"""The size of a label file. The public repository friendlycart/friendly_shipping has recorded UPS replies in
+`spec/cassettes/ups_json/labels` (commit 9f0a93f). Their six GIF labels have 25,909 to 32,379 bytes and do not compress.
+Its ZPL labels, for thermal printers, have 6,000 to 10,000 bytes.
+"""
 TIMEOUT_S = 900.0
 POSTPONE_RUNS = "UPDATE step_runs SET due_at = 'infinity', wake_at = 'infinity'"
 RELEASE_RUNS = "UPDATE step_runs SET due_at = clock_timestamp(), wake_at = clock_timestamp()"
@@ -236,29 +243,11 @@ def _stop_worker(worker: subprocess.Popen[str]) -> float:
 @contextmanager
 def _simulator(latency_ms: int) -> Iterator[str]:
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
-        port_file = Path(directory) / "port"
-        options = [
-            "--ledger",
-            f"{directory}/ledger.sqlite",
-            "--port-file",
-            str(port_file),
-            "--latency-ms",
-            str(latency_ms),
-        ]
-        process = subprocess.Popen(
-            [sys.executable, "-m", "orderwright.infrastructure.simulator", *options],
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-        )
+        simulator = Simulator(Path(directory), latency={"fixed_ms": latency_ms}, label_bytes=LABEL_BYTES)
         try:
-            deadline = time.monotonic() + 20
-            while not port_file.exists() or not port_file.read_text().strip():
-                assert time.monotonic() < deadline, "the simulator did not start"
-                time.sleep(0.02)
-            yield f"http://127.0.0.1:{port_file.read_text().strip()}"
+            yield simulator.url
         finally:
-            process.terminate()
-            process.wait()
+            simulator.kill()
 
 
 def _wait_until_done(connection: psycopg.Connection[tuple[Any, ...]], ignored: str = "") -> None:

@@ -25,7 +25,7 @@ from typing import Literal
 
 import psycopg
 
-from benchmarks.flow import _accept, _order_id, _place, fresh_database
+from benchmarks.flow import LABEL_BYTES, _accept, _order_id, _place, fresh_database
 from orderwright.application.breakers.model import State, Transition
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
@@ -240,6 +240,7 @@ class Simulator:
         port_file = self._directory / "port"
         port_file.unlink(missing_ok=True)
         options = [f"--ledger={self.ledger}", f"--port-file={port_file}", f"--latency-ms={self._latency_ms}"]
+        options.append(f"--config={json.dumps({'label_bytes': LABEL_BYTES})}")
         command = [sys.executable, "-m", "orderwright.infrastructure.simulator", *options, f"--port={self._port}"]
         with (self._directory / "simulator.log").open("ab") as log:
             self._process = subprocess.Popen(command, stdout=log, stderr=log)

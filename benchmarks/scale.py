@@ -25,7 +25,7 @@ import psycopg
 from kombu import Connection
 
 from benchmarks.fairness import Fairness, check_event_order, measure_fairness
-from benchmarks.flow import Case, _accept, _order_id, _place, _stop_worker, _worker, fresh_database
+from benchmarks.flow import LABEL_BYTES, Case, _accept, _order_id, _place, _stop_worker, _worker, fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.startup_settings import load
@@ -89,7 +89,7 @@ def measure(row: Row) -> Figures:
         _accept(runtime.storage.store(), 0)
         runtime.messaging.wake_ups()
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
-        simulator = Simulator(directory, latency={"fixed_ms": workload.latency_ms})
+        simulator = Simulator(directory, latency={"fixed_ms": workload.latency_ms}, label_bytes=LABEL_BYTES)
         stack.callback(simulator.kill)
         workers = [stack.enter_context(_worker(dsn, simulator.url, case)) for _ in range(row.workers)]
         pids = [worker.pid for worker in workers]

@@ -16,6 +16,7 @@ import orjson
 import structlog
 
 from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
+from orderwright.infrastructure.simulator.carrier import with_label_file
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
@@ -151,6 +152,8 @@ class BatchProcessor:
     def _reply(self, call: Call, status: int, text: str, fault: Fault | None) -> Reply:
         delay_s = self.behavior.delay_s(self._seed, call.operation, call.subject)
         body = (_with_wrong_amount(text) if fault == "other_amount" else text).encode()
+        if self.behavior.label_bytes:
+            body = with_label_file(body, self.behavior.label_bytes)
         return Reply(status=500 if fault == "error_after" else status, body=body, fault=fault, delay_s=delay_s)
 
     def _error_reply(self, fault: Fault | None) -> Reply:

@@ -5,6 +5,8 @@ returns the record of the first pickup, even if the request has a new idempotenc
 """
 
 from base64 import b64encode
+from functools import cache
+from hashlib import shake_128
 from html import escape
 
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund, Recipient
@@ -18,6 +20,8 @@ from orderwright.infrastructure.simulator.request_context import (
 
 CARRIER = "Swallow Express"
 _WIDTH = 352  # of a line of text, in hundredths of an inch
+_PDF_HEADER = b"%PDF-1.4\n"
+_FILE_PLACEHOLDER = b64encode(_PDF_HEADER)
 
 
 def buy_label(context: RequestContext, body: Label, *, is_return: bool = False) -> OperationResult:
@@ -45,13 +49,26 @@ def buy_label(context: RequestContext, body: Label, *, is_return: bool = False) 
         at=context.now_ms,
     )
     extra = {}
-    if context.behavior.sample_labels:
+    if context.behavior.label_bytes:
+        extra["label_document"] = {"media_type": "application/pdf", "base64": _FILE_PLACEHOLDER.decode()}
+    elif context.behavior.sample_labels:
         extra["label_document"] = sample_label(body, CARRIER, tracking, is_return=is_return)
     return success("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency, **extra)
 
 
 def buy_return_label(context: RequestContext, body: Label) -> OperationResult:
     return buy_label(context, body, is_return=True)
+
+
+def with_label_file(response: bytes, size: int) -> bytes:
+    """Replace the placeholder with a file of `size` bytes. Storing each file in the ledger would slow a load test."""
+    return response.replace(_FILE_PLACEHOLDER, _random_file_base64(size))
+
+
+@cache
+def _random_file_base64(size: int) -> bytes:
+    content = _PDF_HEADER + shake_128().digest(size)
+    return b64encode(content[:size])
 
 
 def _duplicate_tracking(context: RequestContext) -> str | None:

@@ -108,6 +108,7 @@ class Behavior(StrictModel):
     - `pending_share`: payment, carrier and warehouse operations that stay `pending` for `pending_ms`.
     - `short_share`: picks with one unit missing.
     - `sample_labels`: return a printable label. The ledger then stores it, including the address.
+    - `label_bytes`: return a label file of this size instead, for load tests. It is incompressible and not printable.
     - `drop_offs`: tracking a parcel counts as its handover, even if none was reported.
     """
 
@@ -130,6 +131,7 @@ class Behavior(StrictModel):
     refused_pick_share: Probability = 0.0
     drop_offs: bool = False
     sample_labels: bool = False
+    label_bytes: Annotated[int, Field(ge=0, le=750_000)] = 0  # in Base64, this fits a response of 1 MiB
     authorization_ttl_s: Seconds = 7 * 86_400.0
     one_capture: bool = False
     one_use: bool = False

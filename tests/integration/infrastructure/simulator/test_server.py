@@ -4,6 +4,7 @@ import json
 import socket
 import subprocess
 import sys
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from pathlib import Path
@@ -159,6 +160,18 @@ def test_other_amount_fault_changes_only_the_response(shared_simulator: Simulato
         assert isinstance(authorized, PaymentAuthorized)
         assert authorized.amount.amount == 1001
     assert shared_simulator.rows("SELECT amount FROM authorizations WHERE order_id = 'mistaken'") == [(1000,)]
+
+
+def test_carrier_returns_an_incompressible_label_file_without_storing_it(simulator: Simulator) -> None:
+    simulator.behave(label_bytes=26_000)
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
+        bought = gateways.carrier.buy_label(label("one"))
+        assert gateways.carrier.inquire(label("one")) == bought
+    assert isinstance(bought, LabelBought)
+    assert bought.document is not None
+    assert len(bought.document.content) == 26_000
+    assert len(zlib.compress(bought.document.content)) >= 26_000
+    assert simulator.rows("SELECT max(length(answer)) < 1000 FROM requests") == [(True,)]
 
 
 def test_carrier_can_issue_a_duplicate_tracking_number(simulator: Simulator) -> None:
