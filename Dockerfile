@@ -38,7 +38,7 @@ RUN /opt/orderwright/bin/pip install --quiet --no-deps --no-build-isolation --no
     && /opt/orderwright/bin/pip uninstall --quiet --yes setuptools pip
 
 FROM ${PYTHON_IMAGE}
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 ARG REVISION=unknown
 ARG CREATED=1970-01-01T00:00:00Z
 LABEL org.opencontainers.image.title="Orderwright" \

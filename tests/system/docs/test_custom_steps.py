@@ -5,7 +5,6 @@ import runpy
 import shlex
 import sys
 from datetime import timedelta
-from unittest.mock import Mock
 
 import pytest
 from typer.testing import CliRunner
@@ -66,14 +65,6 @@ def submit(pipeline, erp, order_id, *replies):
     pipeline.client.submit(ORDER | {"order_id": order_id})
     pipeline.run_until_idle()
     return pipeline.client.get_order(order_id, personal_data=True)
-
-
-def test_the_readmes_step_sends_the_order_and_waits(monkeypatch):
-    shop, example = Mock(), {}
-    monkeypatch.setitem(sys.modules, "shop", shop)
-    exec(Page("README.md").blocks("python")[1], example)
-    assert example["erp_step"].run("order", "key").outcome == "pending"
-    shop.erp.create.assert_called_once_with("order", idempotency_key="key")
 
 
 def test_the_erp_example_is_short():

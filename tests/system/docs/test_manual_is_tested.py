@@ -16,7 +16,7 @@ EXECUTABLE = {"sh", "console", "python", "ts", "sql", ""}
 # For each page: its number of executable blocks, and the files in `tests` that run them.
 # When you add a block, run it in a test or explain in NOT_RUN why no test can. Then update the number.
 TESTED = {
-    "README.md": (6, "system/docs/test_readme.py", "system/docs/test_custom_steps.py"),
+    "README.md": (5, "system/docs/test_readme.py"),
     "docs/how-to/business-rules.md": (2, "system/docs/test_application_testing.py", "system/docs/test_custom_steps.py"),
     "docs/how-to/connect-a-shop.md": (
         2,
@@ -81,7 +81,8 @@ TESTED = {
     "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
     "docs/operations/scaling.md": (5, "system/docs/test_projections.py", "system/docs/test_settings.py"),
     "docs/operations/upgrade.md": (
-        1,
+        5,
+        "system/upgrade/test_older_dumps.py",
         "system/deploy/test_one_server.py",
         "system/docs/test_one_server_operations.py",
         "system/docs/test_providers.py",

@@ -29,7 +29,7 @@ STORED_FORMATS = {
     7: "ca40add4",
     14: "a7be917a",
 }
-"""A commit that writes each released format in the table of CONTRIBUTING.md."""
+"""A commit that writes each released format in `formats.md`."""
 
 
 def unpack(commit: str, folder: Path) -> None:

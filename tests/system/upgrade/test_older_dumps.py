@@ -1,4 +1,4 @@
-"""Restore dumps of the stored formats 1 to 7, which need the correction in "Older dumps" of the backup guide."""
+"""Restore dumps of the stored formats 1 to 7, which need the correction in "Older dumps" of the upgrade guide."""
 
 from pathlib import Path
 
@@ -6,7 +6,8 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from orderwright.infrastructure.postgres import migrate
-from tests.kit.postgres.backups import GUIDE, contents, count_events, execute, run, run_script
+from tests.kit.docs.page import Page
+from tests.kit.postgres.backups import contents, count_events, execute, run, run_script
 from tests.kit.program import Program, order_line
 from tests.kit.servers.postgres import PostgresServer
 from tests.kit.servers.simulator import Simulator
@@ -15,6 +16,7 @@ from tests.system.upgrade.releases import STORED_FORMATS, checkout_release
 
 pytestmark = pytest.mark.process
 
+GUIDE = Page("docs/operations/upgrade.md")
 FORMATS_WITH_CORRECTION = range(1, 8)
 CONVERT, RESTORE = GUIDE.shell_blocks_under("Older dumps")
 DEAD_LETTERS = "SELECT id, order_id, step, state, reason, cause_hash FROM dead_letters"
