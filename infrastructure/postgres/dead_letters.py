@@ -57,7 +57,7 @@ class PlainNote(NamedTuple):
 class PostgresDeadLetters:
     """Implements `DeadLetterStore`. Without a key store nothing is encrypted, which is suitable only for test data.
 
-    The SQL function `change_work` stores a failed job in the transaction that marks it as failed. The dead-letter
+    The SQL function `change_jobs` stores a failed job in the transaction that marks it as failed. The dead-letter
     consumer stores rejected messages. Encryption covers both the body and the headers.
 
     Filters are built from fixed SQL fragments, with values passed as parameters. List queries never read the bodies,

@@ -1,23 +1,23 @@
 """Converts between Python objects and the PostgreSQL rows of the event store.
 
-For writes, this module turns new events and job queue updates into query parameters. For reads, it turns rows into
-events.
-
-The parameters are arrays in PostgreSQL's binary format, which takes 1 to 2 microseconds per row to send. The text
-format would take 40 microseconds per row.
+For writes, this module turns new events and job queue updates into one JSON document. For reads, it turns rows into
+events. It also defines array parameters in PostgreSQL's binary format, which is much cheaper to send than text.
 """
 
+from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
-from itertools import repeat
 from operator import itemgetter
 from struct import Struct, pack
 from typing import Any
 
+import msgspec
 import psycopg
 from psycopg.adapt import Dumper
 from psycopg.pq import Format
+from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent, find_duplicates
+from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.streams import lock_key
 from orderwright.infrastructure.serialization import codec
 
@@ -72,45 +72,29 @@ class _TextArrayDumper(Dumper):
 psycopg.adapters.register_dumper(Integers, _IntegerArrayDumper)
 psycopg.adapters.register_dumper(Texts, _TextArrayDumper)
 
-# The parameters of `append_units` by prefix: u = requests, c = version checks, e = events, s = settled jobs,
-# w = new jobs, d = dropped jobs, v = revived jobs, n = orders to make due now. `unit` is the index of a request.
-_COLUMNS = {
-    "u": ("group", "command", "meta"),
-    "c": ("unit", "stream", "expected"),
-    "e": ("unit", "stream", "version", "type", "schema", "data"),
-    "s": ("unit", "order", "step", "part", "ordinal", "epoch", "state", "due", "keep", "error", "park"),
-    "w": ("unit", "order", "step", "part", "ordinal", "due", "carried", "dependency"),
-    "d": ("unit", "order", "step", "part", "ordinal"),
-    "v": ("unit", "order", "step", "part", "ordinal"),
-    "n": ("unit", "order"),
-}
-# All other columns are sent as text, in which "" stands for NULL, and the statement converts them.
-_INTEGER_COLUMNS = frozenset({"group", "unit", "expected", "version", "schema", "part", "ordinal", "keep", "carried"})
-
 
 class AppendCall:
-    """The arguments of one call of the SQL function `append_units`, which stores events and job changes.
+    """The argument of one call of the SQL function `append_batch`, which stores events and job changes.
 
-    Requests with contradictory expected versions are marked as conflicts.
+    Requests with contradictory expected versions are marked as conflicts. `unit` is the index of a request.
     """
 
     def __init__(self, requests: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
-        self._tables: dict[str, list[tuple[Any, ...]]] = {name: [] for name in _COLUMNS}
+        self._batch: defaultdict[str, Any] = defaultdict(list, locks=set())
         self._versions: dict[str, int] = {}
-        self._locks: set[str] = set()
-        self._owner = holder
         self._rejected: dict[int, AppendResult] = {}
         self._duplicates = find_duplicates(requests)
-        groups = _dependency_groups(requests, self._duplicates)
-        for index, request in enumerate(requests):
+        self._batch["groups"] = _dependency_groups(requests, self._duplicates)
+        if holder:
+            self._batch.update(holder=holder.id, epoch=holder.epoch)
+        for unit, request in enumerate(requests):
             if request.carried and holder is None:
                 raise ValueError("`holder` is required when a request has `carried` jobs")
-            if index in self._duplicates:
-                self._tables["u"].append((groups[index], "", "{}"))
-            else:
-                self._add(index, request, groups[index])
-        # This call does not lock these orders in advance, so it sorts them to prevent deadlocks.
-        self._tables["n"].sort(key=itemgetter(1))
+            self._batch["metas"].append(msgspec.Raw(codec.encode_meta(request.meta)))
+            if unit not in self._duplicates:
+                self._add(unit, request)
+        if "due_now" in self._batch:  # this call does not lock these orders in advance, so sorting prevents deadlocks
+            self._batch["due_now"].sort(key=itemgetter("order_id"))
 
     def results(self, rejected: Mapping[int, AppendResult]) -> list[AppendResult]:
         """Return one result per request, given the database's rejections.
@@ -121,82 +105,66 @@ class AppendCall:
         rejections = {
             index: self._rejected.get(index, v) if v.outcome == "conflict" else v for index, v in rejected.items()
         }
-        results = [rejections.get(index, appended) for index in range(len(self._tables["u"]))]
+        results = [rejections.get(index, appended) for index in range(len(self._batch["groups"]))]
         for index, first in self._duplicates.items():
             results[index] = repeated if results[first] == appended else results[first]
         return results
 
     def arguments(self) -> dict[str, Any]:
         """Return the named parameters of the `append` statement."""
-        columns: dict[str, Any] = {}
-        for name, fields in _COLUMNS.items():
-            rows = self._tables[name]
-            values = zip(*rows, strict=True) if rows else repeat(())
-            columns |= {
-                f"{name}_{column}": (Integers if column in _INTEGER_COLUMNS else Texts)(column_values)
-                for column, column_values in zip(fields, values, strict=False)
-            }
-        holder = self._owner
-        return {
-            "locks": Texts(self._locks),
-            "holder": holder.id if holder else None,
-            "epoch": holder.epoch if holder else None,
-            **columns,
-        }
+        return {"batch": Jsonb(self._batch, dumps=msgspec.json.encode)}
 
-    def _add(self, index: int, request: AppendRequest, group: int) -> None:
-        self._locks.add(request.lock)
+    def _add(self, unit: int, request: AppendRequest) -> None:
+        batch = self._batch
+        batch["locks"].add(request.lock)
         command = "" if request.settled else request.meta.command_id
         if command:
-            self._locks.add(f"command {command}")
-        self._tables["u"].append((group, command, codec.encode_meta(request.meta).decode()))
-        self._check_versions(index, request)
+            batch["locks"].add(f"command {command}")
+            batch["commands"].append({"unit": unit, "id": command})
+        self._check_versions(unit, request)
         for stream, event in request.events:
             version = self._versions[stream] = self._versions.get(stream, request.expected[stream]) + 1
             name, schema, data = codec.encode(event)
-            self._tables["e"].append((index, stream, version, name, schema, data.decode()))
-        self._add_job_changes(index, request)
+            row = {"unit": unit, "stream": stream, "version": version, "type": name, "schema": schema}
+            batch["events"].append({**row, "data": msgspec.Raw(data)})
+            if b'"pi_' in data or b'"cs_' in data:  # the prefixes that `payment_in_event` looks for
+                batch["may_name_payments"] = True
+        self._add_job_changes(unit, request)
 
-    def _check_versions(self, index: int, request: AppendRequest) -> None:
+    def _check_versions(self, unit: int, request: AppendRequest) -> None:
         for stream, expected in request.expected.items():
-            self._locks.add(lock_key(stream))
+            self._batch["locks"].add(lock_key(stream))
             written = self._versions.get(stream)
             if written is None:
-                self._tables["c"].append((index, stream, expected))
+                self._batch["checks"].append({"unit": unit, "stream": stream, "expected": expected})
             elif written != expected:
-                self._rejected[index] = AppendResult(
+                self._rejected[unit] = AppendResult(
                     outcome="conflict", stream=stream, expected=expected, current=written
                 )
-                self._tables["c"].append((index, stream, -1))
+                self._batch["checks"].append({"unit": unit, "stream": stream, "expected": -1})
 
-    def _add_job_changes(self, index: int, request: AppendRequest) -> None:
+    def _add_job_changes(self, unit: int, request: AppendRequest) -> None:
+        batch = self._batch
         for job in request.settled:
-            key = job.key
-            self._tables["s"].append(
-                (
-                    index,
-                    key.order_id,
-                    key.step,
-                    key.part,
-                    key.ordinal,
-                    str(job.epoch),
-                    job.state,
-                    str(job.due_in.total_seconds()),
-                    job.keep_attempt and not job.parked_on,
-                    job.error[:2000],
-                    job.parked_on,
-                )
-            )
-        for desired in request.new_jobs:
-            key = desired.key
-            carried, due = key in request.carried, desired.due.isoformat() if desired.due else ""
-            self._tables["w"].append((index, *key, due, carried, desired.dependency))
+            row = _job_row(unit, job.key, epoch=job.epoch, state=job.state)
+            batch["settled"].append(row)
+            if job.state not in {"done", "running"}:
+                retry = {"due": job.due_in.total_seconds(), "keep": job.keep_attempt and not job.parked_on}
+                batch["rescheduled"].append({**row, **retry, "error": job.error[:2000], "park": job.parked_on})
+        for key, due, dependency in request.new_jobs:
+            row = _job_row(unit, key, due=due, carried=key in request.carried, dependency=dependency)
+            batch["new_jobs"].append(row)
         for key in request.dropped:
-            self._tables["d"].append((index, *key))
+            batch["dropped"].append(_job_row(unit, key))
         for key in request.revived:
-            self._tables["v"].append((index, *key))
+            batch["revived"].append(_job_row(unit, key))
         for order_id in request.due_now:
-            self._tables["n"].append((index, order_id))
+            batch["due_now"].append({"unit": unit, "order_id": order_id})
+
+
+def _job_row(unit: int, key: JobKey, **fields: object) -> dict[str, object]:
+    order_id, step, part, ordinal = key
+    return {"unit": unit, "order_id": order_id, "step": step, "part": part, "ordinal": ordinal, **fields}
 
 
 def _dependency_groups(requests: Sequence[AppendRequest], excluded: Container[int]) -> list[int]:

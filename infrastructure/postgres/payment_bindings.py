@@ -11,7 +11,7 @@ _INSTALLATION = "SELECT id, legacy_keys, shared_payments FROM installation"
 
 
 class PostgresPaymentBindings:
-    """Implements `PaymentBindings`. The SQL function `append_units` inserts most rows, with the order's events."""
+    """Implements `PaymentBindings`. The SQL function `append_batch` inserts most rows, with the order's events."""
 
     def __init__(self, database: Database) -> None:
         self._database = database

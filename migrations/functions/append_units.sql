@@ -1,20 +1,5 @@
--- Applies a batch of append requests ("units"): takes locks, checks fencing tokens and versions, inserts events and
--- updates the job queue. This is the only code that inserts events.
---
--- Each prefixed argument is one column of a table passed as arrays: u_ requests (group, command or NULL, metadata), c_
--- version checks, e_ events, s_ results of claimed runs, w_ runs to enqueue, d_ runs to drop, v_ dead runs to retry, n_
--- orders whose waiting plans become due. Requests that write to the same stream share a group and are rejected
--- together. Returns one row per rejected request and a final row (unit -1) with the current time.
---
--- The statements are separate so that, at READ COMMITTED, each sees what was committed while earlier locks were
--- awaited. The shared advisory lock is taken before positions are allocated, which lets readers compute the low-water
--- mark. Metadata is parsed once per request, and versions are compared in one query: an order's seven requests check
--- about 27 versions, at 3.5 us each instead of 6 us with stream_version.
---
--- Every lookup must use its full key. The planner caches plans made while the tables were small, and new statistics can
--- be a minute and thousands of events away. The function therefore forces index scans, and omits or hides conditions
--- that would allow a scan of a partial index on step_runs. With only one possible plan, each statement is planned once
--- per session; for a single order, planning would otherwise take longer than execution.
+-- The predecessor of append_batch, which takes each column as an array. Only releases up to 0.3.0 call it. It stays
+-- unchanged, because their intake and clients keep appending during an upgrade.
 
 CREATE OR REPLACE FUNCTION append_units(
     locks text[],

@@ -1,5 +1,4 @@
--- Applies the job queue changes of the requests in `good` (NULL means all). Called by append_units with its own
--- arguments. A run in state `answered` will poll again later, so its earlier failures are cleared.
+-- The predecessor of change_jobs. Only append_units calls it.
 
 CREATE OR REPLACE FUNCTION change_work(
     good integer[],

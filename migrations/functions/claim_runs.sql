@@ -1,7 +1,7 @@
 -- Claims the due runs of these orders and steps. The attempt is counted at claim time.
 --
 -- Looks up each order separately and avoids `state = 'ready'`, so that the planner cannot choose to scan all ready runs
--- (see append_units).
+-- (see append_batch).
 
 CREATE OR REPLACE FUNCTION claim_runs(
     orders text[], steps text[], only_dependency text, excluded text[], by_holder integer

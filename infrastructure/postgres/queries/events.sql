@@ -1,22 +1,7 @@
 -- Reading and appending events. Data is returned as text, because psycopg's jsonb loader halves the read rate.
 
 -- name: append
-SELECT unit, outcome, stream, expected, current, at
-FROM append_units(
-    %(locks)b::text[],
-    %(u_group)b::integer[], array_replace(%(u_command)b::text[], '', NULL), %(u_meta)b::text[],
-    %(c_unit)b::integer[], %(c_stream)b::text[], %(c_expected)b::integer[],
-    %(e_unit)b::integer[], %(e_stream)b::text[], %(e_version)b::integer[], %(e_type)b::text[], %(e_schema)b::integer[],
-    %(e_data)b::text[],
-    %(s_unit)b::integer[], %(s_order)b::text[], %(s_step)b::text[], %(s_part)b::integer[], %(s_ordinal)b::integer[],
-    %(s_epoch)b::text[]::bigint[], %(s_state)b::text[], %(s_due)b::text[]::double precision[],
-    %(s_keep)b::integer[]::boolean[], %(s_error)b::text[], %(s_park)b::text[],
-    %(w_unit)b::integer[], %(w_order)b::text[], %(w_step)b::text[], %(w_part)b::integer[], %(w_ordinal)b::integer[],
-    array_replace(%(w_due)b::text[], '', NULL)::timestamptz[], %(w_carried)b::integer[]::boolean[],
-    %(d_unit)b::integer[], %(d_order)b::text[], %(d_step)b::text[], %(d_part)b::integer[], %(d_ordinal)b::integer[],
-    %(v_unit)b::integer[], %(v_order)b::text[], %(v_step)b::text[], %(v_part)b::integer[], %(v_ordinal)b::integer[],
-    %(n_unit)b::integer[], %(n_order)b::text[],
-    %(holder)s::integer, %(epoch)s::bigint, %(w_dependency)b::text[])
+SELECT unit, outcome, stream, expected, current, at FROM append_batch(%(batch)b)
 
 -- name: lock
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at

@@ -4,7 +4,7 @@ from tests.faults.mutants.patch import Edit, Mutant
 
 JOB_QUEUE_SQL = "infrastructure/postgres/queries/job_queue.sql"
 JOB_QUEUE = "infrastructure/postgres/job_queue.py"
-APPEND = "migrations/functions/append_units.sql"
+APPEND = "migrations/functions/append_batch.sql"
 CLAIMS = "migrations/functions/claim_runs.sql"
 LOCKS = "migrations/functions/lock_keys.sql"
 

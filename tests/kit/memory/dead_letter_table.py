@@ -33,7 +33,7 @@ class DeadLetterTable:
         return [self._rows[record_id] for record_id in sorted(set(ids)) if record_id in self._rows]
 
     def add_run(self, row: JobRow, reason: str, first_tried_at: datetime | None) -> None:
-        """Insert or reopen the run's dead letter, as the SQL function `change_work` does."""
+        """Insert or reopen the run's dead letter, as the SQL function `change_jobs` does."""
         existing = next((record for record in self._rows.values() if record.run == row.key), None)
         if existing is None:
             self._put(replace(self._new(reason, row.key), attempts=row.attempts, first_tried_at=first_tried_at))

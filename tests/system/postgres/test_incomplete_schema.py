@@ -38,7 +38,7 @@ def test_a_missing_table_is_reported_by_every_command_that_needs_it(program: Pro
 
 
 def test_a_missing_function_is_recreated_by_the_printed_statement(program: Program, database: str) -> None:
-    execute(database, "DROP FUNCTION append_units")
+    execute(database, "DROP FUNCTION append_batch")
     order_file(program.folder / "orders.jsonl", 1)
     assert "run `orderwright migrate check`" in program.call("submit", "orders.jsonl").err
     statement = program.call("migrate", "check").err.splitlines()[-1]
