@@ -17,6 +17,17 @@ HEADER = (
     f"{'row':6}{'fault':47}{'injected':>9}{'attempts':>9}{'ack':>5}{'ok':>5}{'lost':>5}"
     f"{'unexp':>6}{'dup':>4}{'recov':>6}{'outage':>8}{'took':>7}  verdict"
 )
+LEGEND = """\
+| Column | Meaning |
+|---|---|
+| injected | Number of faults injected. A row fails if this is 0 |
+| attempts, ack, ok | Orders submitted; acknowledged; acknowledged and stored |
+| lost, unexp. | Acknowledged but not stored; stored but never submitted. Both must be 0 |
+| dup. | Duplicate orders or captures. This must be 0 |
+| recov. | Orders stored without an acknowledgment |
+| longest outage | Longest time without an event while orders were open, including the fault itself |
+| verdict | `valid` if every applicable invariant holds |
+"""
 
 
 def line(outcome: Outcome) -> str:
@@ -43,11 +54,11 @@ def write(file: Path, outcomes: Sequence[Outcome], result: str) -> None:
     """Write a Markdown report with the summary, machine details and results."""
     ran_on = f"{datetime.now(UTC):%Y-%m-%d %H:%M} UTC, {os.cpu_count()} cores, Python {platform.python_version()}"
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(f"# Fault matrix\n\n{result}; {ran_on}\n\n{markdown(outcomes)}", encoding="utf-8")
+    file.write_text(f"# Fault matrix\n\n{result}; {ran_on}\n\n{markdown(outcomes)}\n{LEGEND}", encoding="utf-8")
 
 
 def markdown(outcomes: Iterable[Outcome]) -> str:
-    """Format the results as a table. `docs/reliability.md` explains the columns."""
+    """Format the results as a table."""
     lines = [
         (
             "| row | fault | how | injected | attempts | ack | ok | lost | unexp. | dup. | recov. "

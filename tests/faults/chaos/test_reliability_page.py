@@ -1,4 +1,4 @@
-"""`docs/reliability.md` explains the report and refers to existing commands."""
+"""`docs/reliability.md` refers to existing commands, and the report explains its columns."""
 
 import re
 
@@ -6,7 +6,7 @@ import pytest
 
 from tests.faults.chaos.__main__ import TABLE, main
 from tests.faults.chaos.matrix import load_rows
-from tests.faults.chaos.report import markdown
+from tests.faults.chaos.report import LEGEND, markdown
 from tests.kit.docs.page import Page
 from tests.kit.paths import ROOT
 
@@ -20,11 +20,9 @@ def test_the_documented_command_lists_every_fault(capfd: pytest.CaptureFixture[s
     assert set(re.findall(r"\bF\d+[a-z]?\b", listed)) == {row.number for row in load_rows().values()}
 
 
-def test_page_explains_the_report_columns_and_location() -> None:
+def test_the_report_explains_its_columns_and_the_page_gives_its_location() -> None:
     columns = re.findall(r"[a-z. ]*[a-z.]", markdown([]).splitlines()[0])
-    documented = {
-        word for row in re.findall(r"^\| ([a-z., ]+) \|", PAGE.text, re.MULTILINE) for word in row.split(", ")
-    }
+    documented = {word for row in re.findall(r"^\| ([a-z., ]+) \|", LEGEND, re.MULTILINE) for word in row.split(", ")}
     assert {column.strip() for column in columns} - {"row", "fault", "how", "took"} <= documented
     assert f"`{TABLE.relative_to(ROOT)}`" in PAGE.text
 

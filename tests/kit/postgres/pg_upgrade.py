@@ -13,7 +13,8 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.os_account import choose_account
-from tests.kit.postgres.backups import GUIDE, as_server_account, contents, execute, run_script
+from tests.kit.docs.page import Page
+from tests.kit.postgres.backups import as_server_account, contents, execute, run_script
 from tests.kit.waiting import await_that
 
 SCHEMAS = ("public", "orderwright")
@@ -66,7 +67,7 @@ def pg_upgrade(old: Path, old_binaries: Binaries, new: Path) -> None:
     binaries = find_binaries()
     with running(new, binaries) as server:
         execute(make_conninfo(server.dsn, dbname="postgres"), "DROP DATABASE orderwright")
-    script = GUIDE.shell_blocks_under("Major version upgrade")[1].strip()
+    script = Page("docs/operations/postgres.md").shell_blocks_under("Major version upgrade")[0].strip()
     if old_binaries.major < 18 <= binaries.major:
         script = f'pg_checksums --disable --no-sync "$NEW_DATA"\n{script}'
     with tempfile.TemporaryDirectory() as sockets:

@@ -10,14 +10,12 @@ from tests.kit.paths import ROOT
 from tests.system.deploy.manifests import is_command, is_setting
 
 PAGE = (ROOT / "docs" / "operations" / "containers.md").read_text(encoding="utf-8")
-BACKUP = (ROOT / "docs" / "operations" / "backup.md").read_text(encoding="utf-8")
 COMPOSE = (ROOT / "docker-compose.yml").read_text(encoding="utf-8")
 
 
 def documented_commands() -> list[list[str]]:
     """Return the arguments of each `docker compose run ... cli` example."""
-    lines = re.findall(r"^\$ docker compose run .*? cli (.*)$", PAGE, re.MULTILINE)
-    lines += re.findall(r"^\$ docker compose run --rm cli (.*)$", BACKUP, re.MULTILINE)
+    lines = re.findall(r"^\$ docker compose run --rm (?:-T )?cli (.*)$", PAGE, re.MULTILINE)
     return [shlex.split(line.split(" < ")[0]) for line in lines]
 
 

@@ -13,6 +13,7 @@ LAYERS = ("application", "domain", "entrypoints", "infrastructure", "workers")
 DIRECTORIES = (*LAYERS, "benchmarks", "deploy", "docs", "examples", "migrations", "src", "tests", "tools")
 LINK = re.compile(r"\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)")
 SOURCE_PATH = re.compile(rf"`((?:{'|'.join(DIRECTORIES)})/[\w./@*-]*)(?:`|::)")
+MANUAL_REFERENCE = re.compile(r"(?<!/)\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 
@@ -38,12 +39,30 @@ def test_every_page_is_linked_from_another_page() -> None:
     assert not set(MANUAL) - linked
 
 
-def test_pages_named_in_source_code_exist() -> None:
-    missing = [
-        f"{source.relative_to(ROOT)}: {path}"
-        for directory in (*LAYERS, "benchmarks", "examples", "tools")
-        for source in (ROOT / directory).rglob("*.py")
-        for path in re.findall(r"(?<!/)\bdocs/[\w/-]+\.md", source.read_text(encoding="utf-8"))
-        if not (ROOT / path).exists()
-    ]
-    assert not missing
+def test_pages_and_anchors_named_in_source_code_and_deployment_files_exist() -> None:
+    """Error messages, `doctor`, alert rules and comments send the reader to these places."""
+    code = [file for name in (*LAYERS, "benchmarks", "examples", "tools") for file in (ROOT / name).rglob("*.py")]
+    deployment = [file for file in (ROOT / "deploy").rglob("*") if file.is_file()]
+    broken = {
+        str(file.relative_to(ROOT)): references
+        for file in (*code, *deployment, ROOT / "docker-compose.yml", ROOT / "Dockerfile")
+        if (references := broken_references(file.read_text(encoding="utf-8")))
+    }
+    assert not broken
+
+
+def test_a_missing_page_or_anchor_is_detected() -> None:
+    broken = ["docs/operations/runbook.md#no-such-heading", "docs/no-such-page.md"]
+    assert broken_references(" ".join(["docs/operations/runbook.md#dead-letters", *broken])) == broken
+
+
+def broken_references(text: str) -> list[str]:
+    return [match[0] for match in MANUAL_REFERENCE.finditer(text) if not exists(ROOT / match[1], match[2])]
+
+
+def exists(page: Path, anchor: str | None) -> bool:
+    if not page.exists():
+        return False
+    headings = re.findall(r"(?m)^#+ (.+)$", prose(page))
+    anchors = {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+    return anchor is None or anchor in anchors

@@ -54,10 +54,9 @@ TESTED = {
         "system/docs/test_development_server.py",
     ),
     "docs/operations/backup.md": (
-        23,
+        11,
         "system/postgres/test_backup.py",
         "system/postgres/test_backup_guide.py",
-        "system/upgrade/test_older_dumps.py",
         "system/deploy/test_one_server.py",
     ),
     "docs/operations/cluster.md": (
@@ -66,7 +65,7 @@ TESTED = {
         "faults/drill/postgres.py",
         "system/docs/test_etcd.py",
     ),
-    "docs/operations/containers.md": (7, "system/docs/test_containers.py", "system/deploy/test_one_process_compose.py"),
+    "docs/operations/containers.md": (6, "system/docs/test_containers.py", "system/deploy/test_one_process_compose.py"),
     "docs/operations/monitoring.md": (1, "system/deploy/test_one_server.py"),
     "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py"),
     "docs/operations/processes.md": (
@@ -75,11 +74,16 @@ TESTED = {
         "system/docs/test_one_server_operations.py",
         "system/docs/test_how_to_guides.py",
     ),
-    "docs/operations/personal-data.md": (9, "integration/application/privacy/test_manual.py"),
-    "docs/operations/postgres.md": (5, "system/docs/test_postgres.py", "system/docs/test_how_to_guides.py"),
+    "docs/operations/personal-data.md": (5, "integration/application/privacy/test_manual.py"),
+    "docs/operations/postgres.md": (
+        6,
+        "system/docs/test_postgres.py",
+        "system/docs/test_how_to_guides.py",
+        "system/postgres/test_backup_guide.py",
+    ),
     "docs/operations/rabbitmq.md": (4, "system/docs/test_rabbitmq.py"),
     "docs/operations/runbook.md": (6, "system/docs/test_how_to_guides.py", "system/docs/test_one_server_operations.py"),
-    "docs/operations/scaling.md": (5, "system/docs/test_projections.py", "system/docs/test_settings.py"),
+    "docs/operations/scaling.md": (4, "system/docs/test_projections.py", "system/docs/test_settings.py"),
     "docs/operations/upgrade.md": (
         5,
         "system/upgrade/test_older_dumps.py",
@@ -105,8 +109,6 @@ NOT_RUN = {
     "docs/how-to/warehouse.md": {"| lp": "needs a printer"},
     "docs/operations/backup.md": {
         "sudo rsync": "needs a second host",
-        "docker compose": "needs a container engine",
-        "kubectl": "needs a Kubernetes cluster",
     },
     "docs/operations/cluster.md": {
         "pip install 'patroni": "needs a package index, like the apt and venv commands before it",

@@ -70,7 +70,6 @@ def test_the_documented_roles_process_an_order_from_the_outbox_in_a_separate_sch
         execute(owner, "TRUNCATE stock_snapshots")
         findings = program.call(*PAGE.span("orderwright doctor --verify-all").split()[1:], "--json", **writer).json()
         assert [finding for finding in findings if finding["state"] == "fail"] == []
-        assert execute(owner, f"SELECT {PAGE.span('pg_total_relation_size')} > 0") == [(True,)]
         assert execute(owner, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == []
 
 

@@ -25,7 +25,7 @@ def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: st
         with shell.assert_state_restored():
             shell.run("".join(PAGE.shell_blocks_under("Operating projections and relays")))
     assert verify(database) == []
-    (query,) = PAGE.blocks("sql")
+    query = f"SELECT {PAGE.span('min(')} FROM {PAGE.span('checkpoints')} WHERE model = 'order_summary'"
     assert execute(database, query) == [(status(database)[0].position,)]
 
 

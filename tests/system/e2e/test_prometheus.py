@@ -81,7 +81,7 @@ def check_exported_metrics(responses):
         assert not re.search(r"A-\d|TEA|127\.0", response)
     manual = (ROOT / "docs/operations/monitoring.md").read_text()
     exported = re.findall(r"# TYPE (orderwright_\w+)", "".join(responses))
-    assert set(exported) == set(re.findall(r"\| `(orderwright_\w+)(?:\{[\w,]+\})?` \|", manual))
+    assert set(exported) == set(re.findall(r"[|,] `(orderwright_\w+)", manual))
 
 
 def test_the_pipeline_metrics_report_a_database_outage_and_recover(program, database):

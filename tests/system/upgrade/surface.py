@@ -348,7 +348,8 @@ def _metrics() -> Entries:
     """Read the manual, because `tests/system/e2e/test_prometheus.py` checks that it lists exactly the exported metrics."""
     manual = (ROOT / "docs/operations/monitoring.md").read_text(encoding="utf-8")
     has_label_column = "| Labels |" in manual  # the manual of 0.2.0; later ones write `name{label}`
-    for name, labels, next_cell in re.findall(r"\| `(orderwright_\w+)(\{[\w,]+\})?` \|([^|]*)", manual):
+    tables = "\n".join(line for line in manual.splitlines() if line.startswith("| `orderwright_"))
+    for name, labels, next_cell in re.findall(r"[|,] `(orderwright_\w+)(\{[\w,]+\})?`(?: \|([^|]*))?", tables):
         yield f"metric {name}", re.findall(r"\w+", next_cell if has_label_column else labels)
     rules = (ROOT / "deploy/prometheus/alerts.yml").read_text(encoding="utf-8")
     yield "metric alerts", re.findall(r"alert: (\w+)", rules)

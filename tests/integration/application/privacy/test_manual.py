@@ -12,6 +12,8 @@ from tests.integration.application.privacy.legacy_data import DOWNGRADE_TO_SCHEM
 from tests.kit.docs.page import Page
 
 PAGE = Page("docs/operations/personal-data.md")
+PRUNE = PAGE.span("orderwright customers prune").removeprefix("orderwright ")
+ENCRYPT = PAGE.span("orderwright customers encrypt").removeprefix("orderwright ")
 
 
 @pytest.fixture
@@ -63,28 +65,30 @@ def test_export_and_erasure_work_with_a_rotated_master_key_and_a_keys_role(site,
         make_conninfo(site.database, user=roles + kind, password=roles + kind) for kind in ("writer", "keys")
     )
     Path("keys_url").write_text(keys)
-    follow("Restrict access to customer keys", (" ow_", f" {roles}"))
+    grants = f"migrate grants --writer ow_writer --projector ow_projector --reader ow_reader {PAGE.span('--keys')}"
+    site.run(grants.replace(" ow_", f" {roles}"))
+    monkeypatch.setenv("ORDERWRIGHT_KEYS_URL_FILE", "keys_url")
     site.restore(writer)
     follow("GDPR access requests", ("--dead-letter 12", f"--dead-letter {damaged}"))
     export = json.loads(Path("c-77.json").read_text())
     assert (len(export["orders"]), len(export["messages_that_were_never_orders"])) == (1, 1)
     follow("GDPR erasure")
-    follow("Remove stale email links")
+    site.run(PRUNE)
     assert site.readable_orders() == {"KEPT"}
     monkeypatch.delenv("ORDERWRIGHT_KEYS_URL_FILE")
     assert "cannot access the customer keys" in site.run("customers export c-77", code=3).stderr
 
 
-def test_orders_of_the_first_release_are_erased_after_their_encryption_also_after_a_restore(site, follow):
+def test_orders_of_the_first_release_are_erased_after_their_encryption_also_after_a_restore(site):
     site.deliver(site.order("OLD", customer_id="c-77"), encrypted=False)
     site.sql(f"SET session_replication_role = replica; {DOWNGRADE_TO_SCHEMA_1}")
     backup = site.backup()
-    follow("Encrypt existing orders")
+    site.run(ENCRYPT)
     site.erase("c-77")
     assert site.readable_orders() == set()
     site.restore(backup)
     assert "run `orderwright customers encrypt`" in site.erase("--again", code=4)
-    follow("Encrypt existing orders")
+    site.run(ENCRYPT)
     site.erase("--again")
     assert site.readable_orders() == set()
 
