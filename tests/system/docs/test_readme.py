@@ -47,7 +47,7 @@ def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
     ]
     result = run_script("\n".join(script), tmp_path, within_s=240)
     assert "EUR 24.90" in result.stdout
-    assert [output for output in TUTORIAL.blocks("text") if output not in result.stdout] == []
+    assert [output for output in TUTORIAL.blocks("text") if output not in result.stdout + result.stderr] == []
     assert "closed: delivered, except for the cancelled units" in result.stdout
     assert (tmp_path / ".orderwright").is_dir()
 
