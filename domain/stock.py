@@ -82,7 +82,7 @@ class AllocationReleased(Event, frozen=True, kw_only=True):
 
 
 class StockShipped(Event, frozen=True, kw_only=True):
-    """Allocated units left the warehouse, reducing the quantity on hand."""
+    """Allocated units were shipped, reducing the quantity on hand."""
 
     fulfillment_id: str
     quantity: int
@@ -149,7 +149,7 @@ class IncomingStockCancelled(Event, frozen=True, kw_only=True):
 
 
 class StockTransferred(Event, frozen=True, kw_only=True):
-    """Units left for the warehouse `destination`, reducing the quantity on hand.
+    """Units were sent to the warehouse `destination`, reducing the quantity on hand.
 
     A negative `quantity` reverses the part of a transfer that never arrived at `destination`. If it arrived somewhere
     else, a second event names that warehouse, which can be the sender itself.

@@ -163,7 +163,7 @@ class Order:
     edits: tuple[OrderEdit, ...] = ()
     """An applied edit counts its removed units as `cancelled`, appends its lines, and changes `total`."""
     revision: int = 0
-    """Grows when the goods or the address change or a parcel leaves. Pass it to `EditOrder` to detect a conflict."""
+    """Grows when the goods or the address change or a parcel ships. Pass it to `EditOrder` to detect a conflict."""
     expected_on: date | None = None
     """The day on which all backordered units are expected in stock. It can change while `position` stays the same."""
     return_deadline: datetime | None = None

@@ -58,7 +58,7 @@ class _Summary:
 class StockChange(_Summary):
     """Units added to (positive) or removed from (negative) the stock on hand.
 
-    `destination` is set if the units leave in a transfer, or return from a cancelled one.
+    `destination` is set if the units are sent in a transfer, or return from a cancelled one.
     """
 
     warehouse: str

@@ -192,9 +192,9 @@ class HoldOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold that has the given `name` or, without a name, every hold that was placed without one.
+    """Release the hold with this `name`, or else all unnamed holds, but only the oldest that the hold rule placed.
 
-    If the hold rule returned a list of reasons, each of those needs its own release.
+    If the hold rule returned a list of reasons, each of those therefore needs its own release.
 
     Args:
         order_id: The shop's order ID.

@@ -47,8 +47,8 @@ ENCRYPTED_PAYER = "another method"
 class EditOrder(OrderCommand):
     """Swap, add and remove goods that have not shipped, all or nothing.
 
-    A worker stops the parcels, takes any second payment, and then applies the edit. If a parcel has left or the payment
-    fails, the order stays as it was and needs attention. `Order.edits` shows the outcome.
+    A worker stops the parcels, takes any second payment, and then applies the edit. If a parcel ships first or the
+    payment fails, the order stays as it was and needs attention. `Order.edits` shows the outcome.
 
     Args:
         order_id: The shop's order ID.

@@ -91,7 +91,7 @@ class WarehouseReport(OrderCommand):
 class ShipParcel(WarehouseReport):
     """Report a parcel as shipped. For a partial shipment, pass `lines`; the other units move to a new parcel.
 
-    Report what really left, also if the parcel was cancelled or units were removed from it. Units that the order
+    Report what was shipped, even if the parcel was cancelled or units were removed from it. Units that the order
     still has to ship then do not ship again. A second report with other data is refused, unless it adds such units
     or is a correction.
 

@@ -28,7 +28,7 @@ staff (`customer`) or a warehouse service (`service_pickup`) prepares."""
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A parcel was planned for some units of an order. `warehouse` is empty for digital goods.
 
-    `sender` says how the parcel leaves the warehouse:
+    `sender` says who ships the parcel:
 
     - `carrier`: a worker asks the carrier to accept it.
     - `service`: a warehouse service picks and ships it.
@@ -273,7 +273,7 @@ class TrackingCorrected(TimelineEvent, frozen=True, kw_only=True):
 
 
 class SentAnyway(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`units` left in this parcel, although the parcel was cancelled or they had been removed from it.
+    """`units` shipped in this parcel, although the parcel was cancelled or they had been removed from it.
 
     The customer is not charged for them unless `ShipmentAccepted` follows. In schema 1, `units` is empty, and the
     stock was not deducted.
@@ -293,7 +293,7 @@ class SentAnyway(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class ShipmentAccepted(TimelineEvent, frozen=True, kw_only=True):
-    """`units` that left with `SentAnyway` in parcel `source` now count as this parcel's shipment, and are charged.
+    """`units` shipped with `SentAnyway` in parcel `source` now count as this parcel's shipment, and are charged.
 
     `source` is this parcel, unless it already had a shipment.
     """
@@ -315,12 +315,12 @@ class CheckRequested(TimelineEvent, frozen=True, kw_only=True):
     `cause` is one of:
 
     - `shortage`: a write-off took them from this parcel, which may already be packed with them.
-    - `removal`: they were cancelled or left in another parcel, but this parcel may already be packed with them.
+    - `removal`: they were cancelled or shipped in another parcel, but this parcel may already be packed with them.
     - `addition`: an edit added them or they are in stock again, but this parcel may be packed without them.
     - `delay`: a write-off took them from this parcel before it could be packed.
     - `count`: a write-off of this quantity may come from a count that missed packed parcels, such as this one.
-    - `deduction`: they left after their allocation ended, so the stock may have been corrected twice.
-    - `undeducted`: they left, but were not deducted, because the recorded stock belongs to other parcels.
+    - `deduction`: they shipped after their allocation ended, so the stock may have been corrected twice.
+    - `undeducted`: they shipped, but were not deducted, because the recorded stock belongs to other parcels.
     """
 
     cause: CheckCause
@@ -439,7 +439,7 @@ class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
 
 
 class HandedOver(TimelineEvent, frozen=True, kw_only=True):
-    """The parcel left the warehouse, so it can no longer be cancelled.
+    """The parcel was shipped, so it can no longer be cancelled.
 
     `scan_id` is the carrier's receipt, or the tracking number if the shipment was reported. It is empty for digital
     goods, "collected" for a store pickup, and "untracked" if the warehouse reported no number for its own label.

@@ -465,7 +465,7 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
 
 
 class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
-    """The units of `added` now belong to its parcel, because they left in it or the parcel waited for them.
+    """The units of `added` now belong to its parcel, because they shipped in it or the parcel waited for them.
 
     If `was_cancelled` is true, the units are no longer cancelled. Otherwise their other plans end: `stood_down`,
     `reduced` and `backorders` are as in `LinesCancelled`.

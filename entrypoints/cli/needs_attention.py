@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from orderwright.application.attention.queries import AttentionItem
     from orderwright.domain.process.core.attention_item import Item
 
-app = group("attention", "List, dismiss and settle order problems that need an operator.")
+app = group("attention", "List and resolve order problems that need an operator.")
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 ItemKey = Annotated[

@@ -210,7 +210,7 @@ def release(  # noqa: PLR0913 - one parameter per option
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
-    """Release a hold. The order continues once it has no holds."""
+    """Release the hold with --name, or else all unnamed holds, but only the oldest that the hold rule placed."""
     from orderwright.application.orders.commands import ReleaseOrder
 
     request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name)
@@ -266,7 +266,7 @@ def collect(
     how: Annotated[
         CollectChoice,
         typer.Option(
-            help="how to settle the unpaid amount: retry the charge, record that the customer paid another way, or "
+            help="how to resolve the unpaid amount: retry the charge, record that the customer paid another way, or "
             "write off the amount"
         ),
     ] = CollectChoice.AGAIN,
@@ -295,7 +295,7 @@ def parcel(  # noqa: PLR0913 - one parameter per option
     """Record a parcel as delivered, lost or returned.
 
     This does not compensate the customer. For that, run `parcels reship` or `parcels refund`. To report that a parcel
-    has left the warehouse, run `parcels shipped`.
+    has shipped, run `parcels shipped`.
     """
     from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 

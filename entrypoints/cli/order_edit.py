@@ -61,7 +61,7 @@ def edit(  # noqa: PLR0913 - one argument per option
     """Swap, add and remove goods that have not shipped, all or nothing.
 
     Amounts include tax and need their decimal places, such as 29.90. A worker stops the parcels, takes any second
-    payment, and applies the edit. If a parcel has left or the payment fails, the order stays as it was and needs attention.
+    payment, and applies the edit. If a parcel ships first or the payment fails, the unchanged order needs attention.
     """
     from orderwright.application.orders.edit_order import EditOrder
 

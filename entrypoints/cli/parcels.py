@@ -109,7 +109,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         list[str] | None,
         typer.Option(
             help="units shipped, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1; the remaining "
-            "units ship in another parcel. Include units that left although they had been removed from the parcel"
+            "units ship in another parcel. Include shipped units even if they had been removed from the parcel"
         ),
     ] = None,
     correct: Annotated[

@@ -132,7 +132,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
 
     `charged but in no parcel`: A closed order was charged for physical goods that no warehouse sent. Refund them.
 
-    `shipped twice`, `charged twice`: More units left, or were charged, than the customer ordered. Take them back with a
+    `shipped twice`, `charged twice`: More units were shipped or charged than were ordered. Take them back with a
     return, refund them, or dismiss the needs-attention item.
 
     `received but in transit`: Units were received under a transfer's ID, but the transfer still expects them. Cancel

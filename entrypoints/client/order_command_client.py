@@ -132,7 +132,7 @@ class OrderDesk:
 
         Args:
             order_id: The shop's order ID.
-            reason: The `HoldReason` value of the unnamed hold to release. Defaults to all reasons.
+            reason: The `HoldReason` value of the unnamed holds to release. Defaults to all reasons.
             name: The name of the hold to release.
             note: An explanation, stored in the order's history.
             key: An idempotency key. Repeating the request with the same key has no effect.

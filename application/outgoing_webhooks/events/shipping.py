@@ -53,7 +53,7 @@ EVENT_TYPES = (
     EventType("parcel.ready_for_pickup", "A store pickup can be collected.", (fulfillment.ReadyForPickup,), _parcel),
     EventType(
         "parcel.shipped",
-        "A parcel left the warehouse or was collected, or digital goods were released. Units that left although "
+        "A parcel was shipped or collected, or digital goods were released. Units that shipped although "
         "they had been removed from the parcel get an event of their own.",
         (fulfillment.HandedOver, fulfillment.SentAnyway),
         _parcel,

@@ -263,7 +263,7 @@ class RecoveryChecked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tr
     `found` describes what the providers executed and the database had lost. `doubts` says what could not be determined.
     `unconfirmed` lists the jobs (step, part, ordinal) that may repeat a lost call. They become dead letters, so that an
     operator decides whether to run them. If the parcel calls could not be recorded, `unrecorded` holds their
-    idempotency keys and `shipped` the numbers of the parcels that have left.
+    idempotency keys and `shipped` the numbers of the parcels that have shipped.
     """
 
     restored_at: datetime
