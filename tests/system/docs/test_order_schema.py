@@ -10,13 +10,11 @@ from tests.kit.docs.page import Page
 PAGE = Page("docs/reference/order-schema.md")
 
 
-def test_examples_are_valid_and_cover_the_schema() -> None:
+def test_examples_are_valid_and_the_tables_cover_the_schema() -> None:
     examples = [parse_order(block.encode()) for block in PAGE.blocks("json")]
-    assert len(examples) == 6
-    order_fields = {name for order in examples for name in order.model_fields_set}
-    assert set(OrderSubmission.model_fields) - order_fields == {"note"}
-    line_fields = {name for order in examples for line in order.lines for name in line.model_fields_set}
-    assert set(Line.model_fields) - line_fields == {"discount"}
+    assert len(examples) == 2
+    fields = [*OrderSubmission.model_fields, *Line.model_fields]
+    assert [name for name in fields if f"\n| `{name}` |" not in PAGE.text] == []
 
 
 def test_the_first_examples_have_what_emails_and_the_customers_page_need() -> None:
