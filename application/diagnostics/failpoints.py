@@ -61,6 +61,7 @@ POINTS: Mapping[str, str] = {
     "after_append_before_calls": "start of the calls recorded, no external service called",
     "before_call": "about to call an external service (key: order)",
     "after_call_before_commit": "external response received, not stored (key: order)",
+    "after_label_purchase": "label bought, purchase and file not stored (key: order)",
     "before_step_run": "about to call a custom step (key: order)",
     "after_step_run": "custom step called, result not stored (key: order)",
     "before_step_undo": "about to undo a custom step (key: order)",

@@ -15,6 +15,7 @@ from msgspec import Struct
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider
+from orderwright.application.ports.shipping_labels import LabelWithFiles
 from orderwright.application.ports.store import AppendRequest, JobDisposition, LeaseOwner, Meta, RecordedEvent
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
@@ -265,6 +266,7 @@ class _OrderRunner:
         carried = {key for key in self._carried if key in required and (key in self._calls or key in deferred)}
         new_jobs = sorted(desired for key, desired in required.items() if key not in before and key not in touched)
         owned = {*touched, *carried}
+        labels = [response for _, response in inputs.responses if isinstance(response, LabelWithFiles)]
         unit = AppendRequest(
             lock=self._view.order_id,
             expected=self._expected,
@@ -275,6 +277,7 @@ class _OrderRunner:
             carried=frozenset(carried),
             dropped=sorted(key for key in before if key not in required and key not in touched),
             due_now=waiting,
+            label_files={key: file for label in labels for key, file in label.files.items()},
         )
         return AdvanceResult(
             append_request=unit,

@@ -3,8 +3,10 @@
 The files and IDs are stored outside the event log. Their lookup key is the idempotency key of the label purchase.
 """
 
+from collections.abc import Mapping
 from typing import NamedTuple, Protocol
 
+from orderwright.domain.outside import LabelBought
 from orderwright.domain.shipping import LabelMediaType
 
 
@@ -16,11 +18,17 @@ class EncryptedLabel(NamedTuple):
     ciphertext: bytes
 
 
+class LabelWithFiles(LabelBought, frozen=True, kw_only=True):
+    """A purchased label whose files, by key, the worker must store in the commit that records the purchase."""
+
+    files: Mapping[str, EncryptedLabel]
+
+
 class LabelFiles(Protocol):
     """Stores encrypted label files."""
 
-    def add(self, key: str, label: EncryptedLabel) -> None:
-        """Commit the file, unless the key already has one."""
+    def add(self, files: Mapping[str, EncryptedLabel]) -> None:
+        """Commit the files. A key that already has a file keeps it."""
 
     def get(self, key: str) -> EncryptedLabel | None:
         """Return the file, or None if there is none."""

@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
+from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 
@@ -77,6 +78,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     - `new_jobs`: jobs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
     - `due_now`: orders whose waiting `allocate` jobs become due because stock arrived.
     - `revived`: dead jobs that an operator retries. They become due now, with attempt and crash counts reset.
+    - `label_files`: files by key. They are stored even if the request is rejected, because their labels are paid for.
     """
 
     lock: str
@@ -89,10 +91,11 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     dropped: Sequence[JobKey] = ()
     due_now: Sequence[str] = ()
     revived: Sequence[JobKey] = ()
+    label_files: Mapping[str, EncryptedLabel] = {}
 
     def is_noop(self) -> bool:
         """Return True if the request would change nothing."""
-        changes = self.events or self.new_jobs or self.dropped or self.due_now or self.revived
+        changes = self.events or self.new_jobs or self.dropped or self.due_now or self.revived or self.label_files
         return not changes and all(job.state == "running" for job in self.settled)
 
 

@@ -221,7 +221,7 @@ def _worker_process(
     live = runtime.live_settings.watcher()
     store = runtime.storage.store()
     links = CustomerLinks.from_settings(runtime.settings)
-    gateways = DecryptingGateway(router, runtime.storage.key_store(), runtime.storage.label_files(), links)
+    gateways = DecryptingGateway(router, runtime.storage.key_store(), store.label_files, links)
     broker = runtime.messaging.broker()
     wake_up_sender = WakeUpSender(runtime.messaging.wakeup_sender())
     breakers = runtime.breakers.breakers("worker")

@@ -23,7 +23,7 @@ def order_recovery(runtime: Runtime, actor: str, on_progress: Progress, *, dry_r
     router = runtime.gateway.router(store.payment_bindings, MemoryShipments() if dry_run else store.carrier_shipments)
     handler = runtime.handler(dry_run=dry_run)
     key_store = storage.unchecked_key_store() if dry_run else storage.key_store()
-    gateway = DecryptingGateway(router, key_store, None if dry_run else storage.label_files())
+    gateway = DecryptingGateway(router, key_store, None if dry_run else storage.store().label_files)
     statement = partial(runtime.gateway.statement, None) if runtime.gateway.statement_url else None
     return OrderRecovery(
         handler=handler,

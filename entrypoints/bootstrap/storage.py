@@ -34,7 +34,6 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 if TYPE_CHECKING:
     from orderwright.application.engine.job_queue_repair import Progress, RebuildResult
     from orderwright.application.intake.outbox_interface import Outbox
-    from orderwright.application.ports.shipping_labels import LabelFiles
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.infrastructure.embedded import EmbeddedPostgres
@@ -110,7 +109,8 @@ class Storage:
     @once
     def store(self) -> PostgresStore:
         """Return the event store and job queue."""
-        store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
+        retention_days = self._settings.label_retention_days
+        store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn(), label_retention_days=retention_days)
         self._exit_stack.callback(store.close)
         return store
 
@@ -163,16 +163,12 @@ class Storage:
         masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
         return EnvelopeKeyStore(self.person_keys(), masters)
 
-    def label_files(self) -> "LabelFiles":
-        """Return the table of encrypted label files."""
-        return self.store().label_files(self._settings.label_retention_days)
-
     @once
     def label_documents(self) -> "LabelDocuments":
         """Return the query for printable labels."""
         from orderwright.application.shipping.label_documents import LabelDocuments
 
-        return LabelDocuments(self.store(), self.label_files(), self.key_store())
+        return LabelDocuments(self.store(), self.store().label_files, self.key_store())
 
     def dead_letters(self) -> "PostgresDeadLetters":
         """Return the dead-letter store."""

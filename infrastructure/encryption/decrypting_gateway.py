@@ -3,6 +3,9 @@
 Business logic therefore handles personal data only in encrypted form.
 
 This module also encrypts shipping label files and the data of custom steps, and decrypts them when they are needed.
+
+The worker stores a label's files in the commit that records the purchase. If the response is lost before that commit,
+the next attempt starts with a status lookup, in which every carrier must return the files again.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -11,11 +14,12 @@ from functools import partial
 from hashlib import sha256
 from typing import Protocol
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
-from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, form_key
+from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, LabelWithFiles, form_key
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
 from orderwright.domain.outside import (
     Answer,
@@ -38,7 +42,10 @@ from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, 
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.person_key import PersonKey
 
+MAX_DEFERRED_BYTES = 128 * 1024
+"""The largest size of a label's files that waits in memory for the worker's commit. Larger ones are stored at once."""
 _PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer, CallCustomStep)
 
 
@@ -96,6 +103,9 @@ class DecryptingGateway:
         response = (
             _send_linked_email(send, request) if self._links and isinstance(request, NotifyCustomer) else send(request)
         )
+        if isinstance(response, LabelBought):
+            reach("after_label_purchase", order_of_key(request.key))
+            return self._encrypt_label(response, request.key, encrypted.owner, person, may_defer=True)
         return self._without_personal_data(response, request.key, encrypted.owner, person)
 
     def encrypt_note(self, owner: str, message: str) -> Note:
@@ -118,10 +128,7 @@ class DecryptingGateway:
         if isinstance(response, CustomStepResult):
             return replace(response, data=self._encrypt_data(owner, str(response.data)))
         if isinstance(response, LabelBought):
-            files = {form_key(key, number): form for number, form in enumerate(response.forms, 1)}
-            for name, document in ({key: response.document, **files} if response.document else files).items():
-                run_blocking(partial(self._store_label, name, owner, person, document))
-            return replace(response, document=None, forms=())
+            return self._encrypt_label(response, key, owner, person, may_defer=False)
         return response
 
     def _decrypt_tokens(self, request: Request) -> Request:
@@ -167,18 +174,35 @@ class DecryptingGateway:
 
         return tuple(replace(call, answer=storable(call)) for call in calls)
 
-    def _store_label(self, key: str, owner: str, person: Person, document: LabelDocument) -> None:
-        """Store the file before the worker records the purchase. After a failure, a status lookup returns it again."""
-        order_id = order_of_key(key)
-        identity = CustomerIdentity(customer_id=person.customer_id, order_id=order_id, email=person.email)
+    def _encrypt_label(self, label: LabelBought, key: str, owner: str, person: Person, *, may_defer: bool) -> Answer:
+        """Replace the label's documents with encrypted files, which are either stored here or returned."""
+        documents = {key: label.document} if label.document else {}
+        documents |= {form_key(key, number): form for number, form in enumerate(label.forms, 1)}
+        label = replace(label, document=None, forms=())
+        if not documents or self._labels is None:
+            return label
         try:
-            # An order from the first release has no encryption key yet.
-            customer_key = self._key_store.key(owner) if owner else self._key_store.get_or_create_keys([identity])[0]
-            if customer_key and self._labels:
-                ciphertext = customer_key.encrypt_bytes(document.content)
-                self._labels.add(key, EncryptedLabel(customer_key.owner, document.media_type, ciphertext))
+            customer_key = self._customer_key(key, owner, person)
+            if customer_key is None:
+                return label
+            files = {
+                name: EncryptedLabel(customer_key.owner, file.media_type, customer_key.encrypt_bytes(file.content))
+                for name, file in documents.items()
+            }
+            if may_defer and sum(len(file.ciphertext) for file in files.values()) <= MAX_DEFERRED_BYTES:
+                return LabelWithFiles(**asdict(label), files=files)
+            run_blocking(partial(self._labels.add, files))
         except StoreUnavailable as error:
             raise OutcomeUnknown(f"cannot store the label file: {error.reason}", remembered=True) from None
+        return label
+
+    def _customer_key(self, label_key: str, owner: str, person: Person) -> PersonKey | None:
+        """Return the key that encrypts a label's files. An order from the first release has none yet."""
+        if owner:
+            return self._key_store.key(owner)
+        order_id = order_of_key(label_key)
+        identity = CustomerIdentity(customer_id=person.customer_id, order_id=order_id, email=person.email)
+        return run_blocking(lambda: self._key_store.get_or_create_keys([identity]))[0]
 
     def _read_label(self, key: str) -> LabelDocument | None:
         try:

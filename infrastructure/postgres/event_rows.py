@@ -84,6 +84,7 @@ class AppendCall:
         self._versions: dict[str, int] = {}
         self._rejected: dict[int, AppendResult] = {}
         self._duplicates = find_duplicates(requests)
+        self.label_files = {key: file for request in requests for key, file in request.label_files.items()}
         self._batch["groups"] = _dependency_groups(requests, self._duplicates)
         if holder:
             self._batch.update(holder=holder.id, epoch=holder.epoch)

@@ -3,31 +3,38 @@
 This module also stores the shipment IDs that shipping services such as EasyPost assign.
 """
 
+from collections.abc import Mapping
+
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.event_rows import Texts
 
-# Each insert deletes a few expired files, so retention needs no background process.
-_ADD_FILE = """
-WITH expired AS (
-    DELETE FROM label_documents WHERE key = ANY (ARRAY(
-        SELECT key FROM label_documents WHERE stored_at < now() - make_interval(days => %(days)s) AND key <> %(key)s
-        ORDER BY stored_at LIMIT 20 FOR UPDATE SKIP LOCKED)))
-INSERT INTO label_documents (key, owner, media_type, ciphertext)
-VALUES (%(key)s, %(owner)s, %(media_type)s, %(ciphertext)b) ON CONFLICT DO NOTHING"""
+_ADD_FILES = """SELECT store_label_files(
+    %(keys)b, %(owners)b, %(media_types)b, %(ciphertexts)b::bytea[], %(retention_days)s::integer)"""
 _GET_FILE = "SELECT owner, media_type, ciphertext FROM label_documents WHERE key = %s"
 _BIND = """INSERT INTO carrier_shipments AS s (key, shipment_id) VALUES (%s, %s)
 ON CONFLICT (key) DO UPDATE SET shipment_id = s.shipment_id RETURNING shipment_id"""
 
 
 class PostgresLabelFiles:
-    """Implements `LabelFiles`."""
+    """Implements `LabelFiles`. Without a retention period, it deletes no files."""
 
-    def __init__(self, database: Database, retention_days: int) -> None:
+    def __init__(self, database: Database, retention_days: int | None) -> None:
         self._database = database
         self._retention_days = retention_days
 
-    def add(self, key: str, label: EncryptedLabel) -> None:
-        self._database.execute(_ADD_FILE, {"key": key, "days": self._retention_days, **label._asdict()}, prepare=False)
+    def add(self, files: Mapping[str, EncryptedLabel]) -> None:
+        self._database.execute(_ADD_FILES, self.arguments(files))
+
+    def arguments(self, files: Mapping[str, EncryptedLabel]) -> dict[str, object]:
+        """Return the named parameters of the SQL function `store_label_files`."""
+        return {
+            "keys": Texts(files),
+            "owners": Texts(file.owner for file in files.values()),
+            "media_types": Texts(file.media_type for file in files.values()),
+            "ciphertexts": [file.ciphertext for file in files.values()],
+            "retention_days": self._retention_days,
+        }
 
     def get(self, key: str) -> EncryptedLabel | None:
         with self._database.connection() as connection:

@@ -8,7 +8,6 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
 from datetime import UTC, datetime, timedelta
-from functools import partial
 from typing import Any
 
 from orderwright.application.diagnostics.failpoints import reach
@@ -52,7 +51,15 @@ _MAX_APPEND_ATTEMPTS = 4
 class PostgresStore(PostgresJobQueue):
     """Implements `EventStore` and `JobQueue`. Thread-safe. `direct` is a pooler-free DSN for liveness locks."""
 
-    def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, direct: str | None = None) -> None:
+    def __init__(
+        self,
+        dsn: str,
+        *,
+        application: str = "orderwright",
+        size: int = 4,
+        direct: str | None = None,
+        label_retention_days: int | None = None,
+    ) -> None:
         self._database = Database(dsn, application=application, size=size)
         self._mark = LowWaterMark()
         self._mark_timeline: tuple[int, int] | None = None
@@ -64,7 +71,7 @@ class PostgresStore(PostgresJobQueue):
         self.bundles = PostgresBundles(self._connection)
         self.payment_bindings = PostgresPaymentBindings(self._database)
         self.carrier_shipments = PostgresCarrierShipments(self._database)
-        self.label_files = partial(PostgresLabelFiles, self._database)
+        self.label_files = PostgresLabelFiles(self._database, label_retention_days)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.outgoing_webhooks = PostgresOutgoingWebhooks(self._database)
         self.shops = PostgresShops(self._database)
@@ -213,8 +220,13 @@ class PostgresStore(PostgresJobQueue):
             yield connection
 
     def _append(self, connection: Connection, call: AppendCall) -> Sequence[AppendResult]:
+        statement = _SQL["append"]
+        arguments = call.arguments()
+        if call.label_files:
+            statement = _SQL["append_with_label_files"]
+            arguments |= self.label_files.arguments(call.label_files)
         rejected: dict[int, AppendResult] = {}
-        for index, outcome, stream, expected, current, at in fetch_all(connection, _SQL["append"], call.arguments()):
+        for index, outcome, stream, expected, current, at, *_ in fetch_all(connection, statement, arguments):
             if index >= 0:
                 rejected[index] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:

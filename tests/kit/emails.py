@@ -20,13 +20,6 @@ WAREHOUSE = {"name": "Shop", "street": "Weg 1", "postal_code": "10115", "city": 
 NO_DETAILS = EmailDetails()
 
 
-class MemoryLabelFiles(dict):
-    add = dict.setdefault
-
-    def __bool__(self):
-        return True
-
-
 @contextmanager
 def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]:
     """Let the shop's worker send its emails through the SMTP adapter with these settings."""
@@ -39,7 +32,7 @@ def mail_server_of(shop, product_names=None, **settings) -> Iterator[SmtpServer]
         loaded = load(defaults | settings, environment={})[0]
         router = replace(shop.router, mail=SMTP.build(AdapterContext(loaded, stack, product_names=product_names)))
         links = CustomerLinks.from_settings(loaded)
-        shop.world._outside = DecryptingGateway(router, shop.world.key_store, MemoryLabelFiles(), links)
+        shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files, links)
         yield server
 
 

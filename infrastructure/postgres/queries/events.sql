@@ -3,6 +3,12 @@
 -- name: append
 SELECT unit, outcome, stream, expected, current, at FROM append_batch(%(batch)b)
 
+-- The files are stored once, for the final row. The orders are then locked, which prevents deadlocks over a file's key.
+-- name: append_with_label_files
+SELECT unit, outcome, stream, expected, current, at, CASE WHEN unit = -1 THEN store_label_files(
+    %(keys)b, %(owners)b, %(media_types)b, %(ciphertexts)b::bytea[], %(retention_days)s::integer) END
+FROM append_batch(%(batch)b)
+
 -- name: lock
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
 FROM lock_and_read(%(keys)b::text[], %(streams)b::text[], %(after)b::integer[]) AS e

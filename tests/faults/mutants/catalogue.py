@@ -41,6 +41,14 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
+        *("M2c", "a label's file is dropped after a crash", "killed_after_a_label_purchase", "K46"),
+        Edit(
+            "application/engine/order_runner.py",
+            "for _, response in inputs.responses if isinstance(response, LabelWithFiles)]",
+            "for job, response in inputs.responses if isinstance(response, LabelWithFiles) and not job.crashes]",
+        ),
+    ),
+    _mutant(
         *("M3", "writes do not check the fencing token", "frozen_worker", "K24"),
         Edit(APPEND, "(held.epoch = s.epoch) IS NOT TRUE", "held.epoch IS NULL"),
     ),

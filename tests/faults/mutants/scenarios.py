@@ -180,6 +180,18 @@ def lost_label_purchases(harness: Harness) -> Expect:
     return ALL_CLOSED
 
 
+def killed_after_a_label_purchase(harness: Harness) -> Expect:
+    """Kill a worker that has bought a label but not stored it. The next worker finishes the order."""
+    harness.open("relay", "projector", label_bytes=26_000)
+    harness.start("worker", name="buyer", points="after_label_purchase:kill")
+    harness.receive("TEA", 20)
+    harness.submit([make_order("L-1")])
+    harness.wait_until(lambda: harness.reached("buyer", "after_label_purchase"))
+    harness.start("worker")
+    harness.await_idle(closed=1, within_s=IDLE_TIMEOUT_S)
+    return ALL_CLOSED
+
+
 def _label_attempts(harness: Harness) -> int:
     assert harness.simulator is not None
     return int(
@@ -199,6 +211,7 @@ SCENARIOS: Mapping[str, Scenario] = {
             frozen_worker,
             carrier_down,
             lost_label_purchases,
+            killed_after_a_label_purchase,
             outage,
             failed_capture,
         ),

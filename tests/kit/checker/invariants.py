@@ -14,6 +14,7 @@ from tests.kit.checker import (
     event_log,
     integers,
     inventory,
+    label_files,
     leases,
     logs_and_resources,
     payments,
@@ -101,6 +102,7 @@ def _payment_and_stock_invariants(expect: Expect) -> list[Invariant]:
         Invariant("K15", "no order ships more than was ordered", _combine(inventory.no_order_is_overshipped, *numbers)),
         Invariant("K41", "a parcel ships once, and not while held or cancelled", warehouse.parcels_ship_once),
         Invariant("K45", "bundles add up, and no partial bundle ships", bundles.bundles_stay_whole),
+        Invariant("K46", "every recorded label has its file", label_files.labels_have_their_files),
     ]
 
 

@@ -68,6 +68,8 @@ def read_database(dsn: str) -> dict[str, list[Row]]:
         existing = [name for name in TABLES if _exists(connection, name)]
         tables = {name: _rows(connection, name) for name in existing}
         tables |= {name: _query(connection, query) for name, query in SERVER_QUERIES.items()}
+        if _exists(connection, "label_documents"):  # without the files, which are large
+            tables["label_documents"] = _query(connection, "SELECT jsonb_build_object('key', key) FROM label_documents")
         return {**tables, "queues": _queues(connection), "index_counts": _counts(connection)}
 
 

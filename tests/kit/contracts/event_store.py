@@ -8,7 +8,17 @@ from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process.core.jobs import DesiredJob
-from tests.kit.contracts.store_helpers import AT, Store, append_request, meta, outcomes, run_key, text_event, texts
+from tests.kit.contracts.store_helpers import (
+    AT,
+    Store,
+    append_request,
+    label_file,
+    meta,
+    outcomes,
+    run_key,
+    text_event,
+    texts,
+)
 
 
 class AppendingContract:
@@ -17,6 +27,26 @@ class AppendingContract:
     def test_the_first_event_of_a_stream_has_version_one(self, store: Store) -> None:
         store.append([append_request({"order-o1": 0}, ("order-o1", "a"))])
         assert [(e.stream, e.version) for e in store.read({"order-o1": 0})] == [("order-o1", 1)]
+
+    def test_label_files_are_stored_even_if_their_request_is_rejected(self, store: Store) -> None:
+        files = {"label": label_file(bytes(range(256))), "form": label_file(b"form")}
+        accepted = append_request({}, ("order-o1", "a"), label_files=files)
+        rejected = append_request({"order-o2": 9}, ("order-o2", "b"), label_files={"late": label_file(b"late")})
+        assert outcomes(store.append([accepted, rejected])) == ["appended", "conflict"]
+        assert {key: store.label_files.get(key) for key in files} == files
+        assert store.label_files.get("late") == label_file(b"late")
+
+    def test_a_key_keeps_its_first_label_file(self, store: Store) -> None:
+        for content in (b"first", b"second"):
+            assert outcomes(store.append([append_request({}, label_files={"key": label_file(content)})])) == [
+                "appended"
+            ]
+        assert store.label_files.get("key") == label_file(b"first")
+
+    def test_a_failed_append_stores_no_label_file(self, store: Store) -> None:
+        with pytest.raises(Poison):
+            store.append([append_request({}, ("order-o1", "\x00"), label_files={"key": label_file(b"file")})])
+        assert store.label_files.get("key") is None
 
     def test_event_round_trips_with_its_metadata(self, store: Store) -> None:
         metadata = Meta(command_id="c-1", causation_id="run-1", correlation_id="o1", actor="clerk")

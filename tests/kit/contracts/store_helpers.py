@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from typing import Any, Protocol
 
+from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles
 from orderwright.application.ports.store import (
     AppendRequest,
     AppendResult,
@@ -31,6 +32,9 @@ _numbers = count(1)
 
 class Store(EventStore, JobQueue, Protocol):
     """An adapter that implements the event store, the job queue and the queue's inspection methods."""
+
+    @property
+    def label_files(self) -> LabelFiles: ...
 
     def transaction(self) -> AbstractContextManager[Transaction]: ...
 
@@ -59,6 +63,10 @@ def text_event(text: str) -> HoldPlaced:
 
 def texts(events: Iterable[RecordedEvent]) -> list[str]:
     return [event.event.note for event in events]
+
+
+def label_file(content: bytes) -> EncryptedLabel:
+    return EncryptedLabel("owner", "image/png", content)
 
 
 def meta(command_id: str | None = None) -> Meta:

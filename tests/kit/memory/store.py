@@ -19,6 +19,7 @@ from tests.kit.memory.bundles import MemoryBundles
 from tests.kit.memory.event_feed import MemoryFeed
 from tests.kit.memory.event_log import EventLog
 from tests.kit.memory.job_queue import MemoryJobQueue
+from tests.kit.memory.label_files import MemoryLabelFiles
 from tests.kit.memory.stock import MemoryStock
 from tests.kit.memory.undo_log import UndoLog
 
@@ -36,6 +37,7 @@ class MemoryStore(MemoryJobQueue):
         self.restore: Restore | None = None
         self.stock = MemoryStock(self.read, self._log.is_done, self._stock_events)
         self.bundles = MemoryBundles()
+        self.label_files = MemoryLabelFiles(changes)
 
     def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         _validate(units, holder)
@@ -48,6 +50,8 @@ class MemoryStore(MemoryJobQueue):
             for request in accepted:
                 self._write(request)
             self._work.change(accepted, holder)
+            for request in units:
+                self.label_files.add(request.label_files)
             return results
 
     @contextmanager

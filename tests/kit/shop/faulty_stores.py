@@ -91,7 +91,7 @@ class FaultyPostgres(_FaultMixin, PostgresStore):
     def __init__(self, dsn: str) -> None:
         self.faults = Faults()
         self._dsn = dsn
-        super().__init__(dsn)
+        super().__init__(dsn, label_retention_days=90)
 
     def sql(self, statement: str, *arguments: Any) -> list[tuple[Any, ...]]:
         with psycopg.connect(self._dsn, autocommit=True) as connection:

@@ -48,6 +48,20 @@ def stopped_fast(run: Run) -> None:
         run.shop.cluster.start()
 
 
+@row("F15c", "PostgreSQL restarts between buying a label and storing it", group=GROUP, level="N", errors=RESTART_ERRORS)
+def restarted_after_a_label_purchase(run: Run) -> None:
+    run.shop.configure_simulator(label_bytes=26_000)
+    run.arm("after_label_purchase:sleep(2);times=4")
+    with run.load(20):
+        run.await_fired(1)
+        run.shop.cluster.stop(immediate=True)
+        run.record_fault()
+        run.hold(2)  # until the delayed responses have arrived
+        run.shop.cluster.start()
+    run.await_closed(0.9)
+    assert run.query("SELECT 1 FROM label_documents WHERE key LIKE 'F15c-%'")
+
+
 @row(
     "F16",
     "kill -9 of the postmaster, then a restart with orphaned backends",

@@ -47,6 +47,15 @@ def killed_during_purchase(run: Run) -> None:
     run.await_closed(1, within_s=60)
 
 
+@row("F77e", "kill -9 between buying a label from EasyPost and storing it", group=GROUP, level="N")
+def killed_before_storing(run: Run) -> None:
+    _account(run)
+    run.arm("after_label_purchase:kill@3")
+    _submit(run, 12)
+    run.disarm_after(2)
+    run.await_closed(1, within_s=60)
+
+
 @row("F77d", "labels are voided in EasyPost's dashboard, and refund responses are lost", group=GROUP, level="N")
 def voided_labels(run: Run) -> None:
     """One order's labels are voided and replaced. The other orders are cancelled."""

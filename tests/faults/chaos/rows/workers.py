@@ -19,6 +19,16 @@ def after_the_response(run: Run) -> None:
     run.await_closed(0.9)
 
 
+@row("F1f", "kill -9 between buying a label and storing it", group=GROUP)
+def after_a_label_purchase(run: Run) -> None:
+    run.shop.configure_simulator(label_bytes=26_000)
+    run.arm("after_label_purchase:kill@3")
+    run.submit(20)
+    run.disarm_after(2)
+    run.await_closed(0.9)
+    assert run.query("SELECT 1 FROM label_documents WHERE key LIKE 'F1f-%'")
+
+
 @row("F2", "kill -9 between recording a call and making it", group=GROUP, level="N")
 def before_the_call(run: Run) -> None:
     run.arm(f"after_append_before_calls:kill@15%;seed={run.seed},before_call:kill@1%")

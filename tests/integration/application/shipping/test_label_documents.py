@@ -6,6 +6,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from msgspec.structs import replace
 
+from orderwright.application.orders.add_comment import AddComment
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.settings.startup_settings import load
@@ -14,10 +15,13 @@ from orderwright.commands import CancelOrder, CreateReturn, ShipParcel
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.outside import BuyLabel
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.infrastructure.encryption.decrypting_gateway import MAX_DEFERRED_BYTES
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
+from tests.kit.contracts.store_helpers import queue_request
 from tests.kit.fixtures.labels import NAME, buy
 from tests.kit.postgres.projections import catch_up
+from tests.kit.shop.faulty_stores import AFTER, BEFORE
 from tests.kit.shop.pipeline import drive
 
 
@@ -36,16 +40,59 @@ def test_a_label_is_stored_encrypted_and_erased_with_the_customer(shop, labels):
         LabelDocuments(labels.store, labels.files, EnvelopeKeyStore(table, MasterKeys([]))).of_parcel("o1", 1)
 
 
-def test_a_file_that_could_not_be_stored_is_fetched_again_without_a_second_purchase(shop, labels):
+def assert_bought_once(shop, labels, *, lookups):
+    assert labels.of_parcel("o1", 1).content
+    assert [inquired for _, inquired in shop.world.requests(BuyLabel)] == [False] + [True] * lookups
+    assert shop.world.services.summary()["counts"]["labels"] == 1
+
+
+def test_a_file_is_stored_in_the_transaction_that_records_its_label(shop, labels):
+    buy(shop)
+    same_transaction = "SELECT e.type FROM events e JOIN label_documents d ON d.xmin = e.xmin"
+    assert ("LabelPurchased",) in shop.store.sql(same_transaction)
+
+
+@pytest.mark.parametrize("fault", [BEFORE, AFTER])
+def test_a_file_survives_a_failed_append(shop, labels, fault):
+    shop.world.after_call[BuyLabel] = lambda: shop.store.faults.queued["append"].append(fault)
+    buy(shop)
+    assert not shop.store.faults.queued["append"]
+    assert_bought_once(shop, labels, lookups=0)
+
+
+def test_a_file_survives_a_version_conflict(shop, labels):
+    shop.world.after_call[BuyLabel] = lambda: shop.handler.execute(AddComment("o1", note="Fragile"), actor="test")
+    buy(shop)
+    assert shop.workers[0].loop.counters.conflicts == 1
+    assert_bought_once(shop, labels, lookups=0)
+
+
+def test_the_next_owner_of_a_job_fetches_a_lost_file_again(shop, labels):
+    [first] = shop.workers
+    drive(shop, lambda: shop.world.requests(BuyLabel), wake_ready_jobs=True)
+    shop.store.release(first.lease.current)
+    assert labels.files.get("o1+1:label:1") is None
+    second = shop.worker(policy=first.loop.settings.policy)
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), second, wake_ready_jobs=True)
+    assert_bought_once(shop, labels, lookups=1)
+
+
+def test_a_large_file_does_not_wait_in_memory(shop, labels):
+    shop.world.services.behave(label_bytes=MAX_DEFERRED_BYTES + 1)
+    drive(shop, lambda: shop.world.requests(BuyLabel), wake_ready_jobs=True)
+    assert "LabelPurchased" not in shop.event_types("o1")
+    assert len(labels.by_key("o1+1:label:1").content) == MAX_DEFERRED_BYTES + 1
+
+
+def test_a_large_file_that_could_not_be_stored_is_fetched_again_without_a_second_purchase(shop, labels):
     def fail_once(*_):
         del labels.files.add
         raise StoreUnavailable("down")
 
+    shop.world.services.behave(label_bytes=MAX_DEFERRED_BYTES + 1)
     labels.files.add = fail_once
     buy(shop)
-    assert NAME in text_of(labels.of_parcel("o1", 1))
-    assert [inquired for _, inquired in shop.world.requests(BuyLabel)] == [False, True]
-    assert shop.world.services.summary()["counts"]["labels"] == 1
+    assert_bought_once(shop, labels, lookups=1)
 
 
 def test_the_label_of_a_cancelled_parcel_is_not_printed(shop, labels):
@@ -60,15 +107,19 @@ def test_a_return_label_has_the_customer_as_its_sender(shop, labels):
     buy(shop)
     [(request, _)] = shop.world.requests(BuyLabel)
     request = replace(request, key="o1:return-label:1", is_return=True)
-    shop.world.call(request, inquire_first=False, before_acting=lambda: None)
+    labels.files.add(shop.world.call(request, inquire_first=False, before_acting=lambda: None).files)
     assert text_of(labels.by_key(request.key))[1:3] == ["FROM", NAME]
 
 
-def test_storing_a_file_deletes_expired_ones(shop):
-    files, label = shop.store.label_files(90), EncryptedLabel("owner", "image/png", b"data")
+@pytest.mark.parametrize("in_append", [False, True])
+def test_storing_a_file_deletes_expired_ones(shop, in_append):
+    files, label = shop.store.label_files, EncryptedLabel("owner", "image/png", b"data")
     for key in ("expired", "kept", "new"):
         shop.store.sql("UPDATE label_documents SET stored_at = stored_at - interval '50 days'")
-        files.add(key, label)
+        if in_append:
+            shop.store.append([queue_request(label_files={key: label})])
+        else:
+            files.add({key: label})
     assert [files.get(key) for key in ("expired", "kept", "new")] == [None, label, label]
 
 

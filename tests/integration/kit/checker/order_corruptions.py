@@ -302,6 +302,13 @@ def an_email_was_never_sent(run: MutableEvidence) -> None:
     run.ledger["mails"].remove(run.ledger_row("mails", order_id="A1-simple"))
 
 
+def a_label_lost_its_file(run: MutableEvidence) -> None:
+    purchased = run.event("LabelPurchased", "")
+    purchased["schema"] = 4
+    purchased["data"]["voidable"] = True  # as from EasyPost, which always returns a file
+    run.tables["label_documents"] = []
+
+
 def a_label_was_bought_twice(run: MutableEvidence) -> None:
     row = run.ledger_row("labels", fulfillment_id="A1-simple+1")
     run.ledger["labels"].append({**row, "tracking": "trk_again", "key": "A1-simple+1:label:2"})
@@ -374,4 +381,5 @@ ORDER_CORRUPTIONS: list[tuple[str, Corruption]] = [
     ("K20", an_email_was_sent_twice),
     ("K20", an_email_was_never_sent),
     ("K20", a_label_was_bought_twice),
+    ("K46", a_label_lost_its_file),
 ]

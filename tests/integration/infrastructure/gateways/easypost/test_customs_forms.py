@@ -53,7 +53,7 @@ def place(shop, account, make_router, database):
         configured, router = make_router(shop.store.carrier_shipments, **settings), shop.world.services.gateways()
         router = dataclasses.replace(router, carrier=configured.carrier, label_defaults=configured.label_defaults)
         keys = EnvelopeKeyStore(shop.store.person_keys, MasterKeys([]))
-        shop.world._outside = DecryptingGateway(router, keys, shop.store.label_files(90))
+        shop.world._outside = DecryptingGateway(router, keys, shop.store.label_files)
         shop.worker(policy=Policy(sender="person"))
         shop.receive()
         [key] = keys.get_or_create_keys([CustomerIdentity(customer_id="c1")])
@@ -111,7 +111,7 @@ def test_the_dashboard_marks_the_parcel_and_serves_its_forms(place, make_dashboa
 
 
 def test_a_form_is_stored_encrypted_and_is_exported_and_erased_with_the_customer(shop, account, place, database):
-    owner, files = place(), shop.store.label_files(90)
+    owner, files = place(), shop.store.label_files
     assert b"%PDF" not in files.get("o1+1:label:1:form:1").ciphertext
     values = {"database_url": database, "broker_url": "memory://", "accept_data_loss": True}
     with Runtime(load(values, environment={})[0]) as runtime:

@@ -47,7 +47,7 @@ def start(shop, make_router):
         router = replace(
             shop.world.services.gateways(), carrier=configured.carrier, label_defaults=configured.label_defaults
         )
-        shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files(90))
+        shop.world._outside = DecryptingGateway(router, shop.world.key_store, shop.store.label_files)
         shop.handler = replace(shop.handler, key_store=shop.world.key_store)
         shop.worker(policy=policy, encrypt_note=shop.world._outside.encrypt_note)
         shop.receive()
@@ -118,7 +118,7 @@ def test_a_voided_label_is_replaced_only_after_an_operator_releases_the_order(sh
         account.void(account.bought()[-1])
         poll(shop)
         with pytest.raises(CommandRefused, match="no label to print: the label was voided"):
-            LabelDocuments(shop.store, shop.store.label_files(90), shop.world.key_store).of_parcel("o1", 1)
+            LabelDocuments(shop.store, shop.store.label_files, shop.world.key_store).of_parcel("o1", 1)
         assert "was voided at the provider" in problems(shop)
         assert (shop.view("o1").fulfillments[1].picking, len(account.bought())) == (False, count)
         execute(shop, ReleaseOrder("o1"))
