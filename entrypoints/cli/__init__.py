@@ -38,6 +38,7 @@ def main() -> None:
     _escape_unencodable_output()
     _enable_failpoints()
     signal.signal(signal.SIGTERM, _terminate)
+    gc.set_threshold(20_000)  # imports create many objects, but almost no garbage
     try:
         if module := READ_COMMANDS.get(" ".join(sys.argv[1:3])) or READ_COMMANDS.get(" ".join(sys.argv[1:2])):
             _load_read_command(module)
@@ -49,8 +50,7 @@ def main() -> None:
 
 
 def _load_read_command(module: str) -> None:
-    """Load a command without loading the others."""
-    gc.set_threshold(200_000)  # imports create many objects, but almost no garbage
+    """Load a command without the others, and without optional packages that a user's own code could rely on."""
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
     from orderwright.entrypoints.lazy_imports import import_without
 

@@ -48,6 +48,27 @@ def test_orders_show_imports_nothing_that_only_other_commands_need(shop, databas
     assert set(UNUSED) & set(modules.split()) == set()
 
 
+def test_other_commands_start_with_few_garbage_collections_and_keep_optional_packages(shop, database):
+    shop.place("A")
+    code = """
+import gc, os
+from orderwright.entrypoints.cli import main
+def collections(): return sum(generation["collections"] for generation in gc.get_stats())
+before = collections()
+try: main()
+finally:
+    import structlog
+    print(collections() - before, "PYDANTIC_DISABLE_PLUGINS" in os.environ, structlog.dev.rich is None)
+"""
+    environment = os.environ | {"DATABASE_URL": database}
+    environment.pop("PYDANTIC_DISABLE_PLUGINS", None)
+    command = [sys.executable, "-c", code, "orders", "release", "A"]
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60, check=True)
+    collections, *disabled = result.stdout.splitlines()[-1].split()
+    assert int(collections) < 40
+    assert disabled == ["False", "False"]
+
+
 @pytest.mark.parametrize(("name", "module"), READ_COMMANDS.items())
 def test_each_read_command_names_the_module_that_defines_it(name, module):
     command = COMMAND
