@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from orderwright.application.concurrency.call_batching import CallBatcher
 from orderwright.domain.errors import CommandRefused, NotFound
-from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.database import Database, fetch_all
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("api_tokens")
@@ -61,8 +61,8 @@ class ApiTokens:
     def _find_all(self, hashes: Sequence[bytes]) -> list[ApiToken | None]:
         """Look up each distinct token once. A cache would accept a token after its revocation."""
         with self._database.connection() as connection:
-            rows = {key: connection.execute(_SQL["authenticate"], {"sha256": key}).fetchone() for key in set(hashes)}
-        return [ApiToken(*row) if (row := rows[key]) else None for key in hashes]
+            rows = {key: fetch_all(connection, _SQL["authenticate"], {"sha256": key}) for key in set(hashes)}
+        return [ApiToken(*rows[key][0]) if rows[key] else None for key in hashes]
 
 
 def _hash(secret: str) -> bytes:

@@ -7,7 +7,7 @@ import os
 import select
 import time
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from functools import cache, partial
 from typing import Any
 
@@ -207,11 +207,18 @@ class Database:
             raise RuntimeError(
                 "database connections cannot be used after a fork; create a new connection pool in the child process"
             )
-        with translate_errors(), self._pool.connection() as connection, with_timeout(connection, _USE_DEADLINE_S):
-            reach("holding_connection")
-            with _close_if_read_only(connection):
-                yield connection
-            connection.__dict__["used_at"] = time.monotonic()
+        with translate_errors():
+            connection = self._pool.getconn()
+            try:
+                with with_timeout(connection, _USE_DEADLINE_S):
+                    reach("holding_connection")
+                    yield connection
+                connection.__dict__["used_at"] = time.monotonic()
+            except pg.ReadOnlySqlTransaction:  # the server is a standby, after a failover or behind a pooler
+                connection.close()
+                raise
+            finally:
+                self._pool.putconn(connection)
 
     def rows(self, statement: bytes | str, arguments: Params | None = None, **options: bool) -> list[tuple[Any, ...]]:
         """Run one query on a borrowed connection. `options` are psycopg's `prepare` and `binary`."""
@@ -228,14 +235,12 @@ class Database:
         self._pool.close(timeout=2.0)
 
 
-@contextmanager
-def with_timeout(connection: Connection, seconds: float) -> Iterator[None]:
+def with_timeout(connection: Connection, seconds: float) -> AbstractContextManager[object]:
     """Abort the connection if the block takes longer than `seconds`.
 
     Server-side and TCP timeouts are not enough: neither detects a frozen server whose kernel still responds.
     """
-    with watchdog.limit(connection.fileno(), seconds):
-        yield
+    return watchdog.limit(connection.fileno(), seconds)
 
 
 @contextmanager
@@ -258,16 +263,6 @@ def translate_errors() -> Iterator[None]:
         ) from error
     except (psycopg.OperationalError, psycopg.InterfaceError, psycopg.InternalError, PoolTimeout) as error:
         raise StoreUnavailable(f"the database did not answer ({type(error).__name__})") from error
-
-
-@contextmanager
-def _close_if_read_only(connection: Connection) -> Iterator[None]:
-    """Close the connection if its server turns out to be a standby, after a failover or behind a pooler."""
-    try:
-        yield
-    except pg.ReadOnlySqlTransaction:
-        connection.close()
-        raise
 
 
 def _check(connection: Connection) -> None:

@@ -17,7 +17,7 @@ from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.process.steps.job_dependencies import JobFilter
-from orderwright.infrastructure.postgres.database import Database, transaction
+from orderwright.infrastructure.postgres.database import Database, fetch_all, transaction
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
@@ -178,7 +178,8 @@ class PostgresJobQueue:
         return self._claim("claim_due", arguments)
 
     def _claim(self, name: str, arguments: dict[str, Any]) -> list[Job]:
-        rows = self._rows(name, arguments)
+        with self._database.connection() as connection:
+            rows = fetch_all(connection, _SQL[name], arguments)
         if rows:
             self._sync_clock(rows[0][9])
         return [Job(_key(row[:4]), *row[4:9]) for row in rows]

@@ -37,14 +37,14 @@ class Deadline:
         self.deadline = deadline
         self.done = False
         self.expired = False
-        self._socket: socket.socket | None = None
+        self._socket: socket.socket | int | None = None
         self._lock = lock
 
     @property
     def remaining_s(self) -> float:
         return max(0.0, self.deadline - time.monotonic())
 
-    def watch(self, sock: socket.socket) -> None:
+    def watch(self, sock: socket.socket | int) -> None:
         with self._lock:
             self._socket = sock
             if self.expired:
@@ -82,17 +82,16 @@ class Watchdog:
     def limit(self, sock_or_fd: socket.socket | int | None, seconds: float) -> Iterator[Deadline]:
         """Shut the socket down unless the block exits within `seconds`. Pass None to attach it later with `watch`."""
         limit = Deadline(time.monotonic() + seconds, self._lock)
-        duplicate = socket.socket(fileno=os.dup(sock_or_fd)) if isinstance(sock_or_fd, int) else None
-        sock = duplicate or sock_or_fd
+        sock = os.dup(sock_or_fd) if isinstance(sock_or_fd, int) else sock_or_fd
         try:
-            if isinstance(sock, socket.socket):
+            if sock is not None:
                 limit.watch(sock)
             self._add(limit)
             yield limit
         finally:
             limit.finish()
-            if duplicate is not None:
-                duplicate.close()
+            if isinstance(sock, int):
+                os.close(sock)
 
     def _add(self, limit: Deadline) -> None:
         with self._changed:
@@ -127,10 +126,16 @@ class Watchdog:
         return None
 
 
-def _shutdown(sock: socket.socket) -> None:
+def _shutdown(sock: socket.socket | int) -> None:
     """Shut down the underlying socket. `SSLSocket.shutdown` would let a reader continue in plaintext."""
     with suppress(OSError):
-        socket.socket.shutdown(sock, socket.SHUT_RDWR)
+        if isinstance(sock, int):  # wrapped only now, because that takes several system calls
+            wrapper = socket.socket(fileno=sock)
+            with suppress(OSError):
+                wrapper.shutdown(socket.SHUT_RDWR)
+            wrapper.detach()
+        else:
+            socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
 
 watchdog = Watchdog()

@@ -1,5 +1,6 @@
 """Tests for the watchdog that interrupts socket I/O at a deadline."""
 
+import os
 import socket
 import threading
 from collections.abc import Iterator
@@ -41,6 +42,15 @@ def test_deadline_applies_to_a_file_descriptor(watchdog: Watchdog, pair: Pair) -
     with watchdog.limit(pair[0].fileno(), 0.05) as limit:
         assert pair[0].recv(1) == b""
     assert limit.expired
+
+
+def test_deadline_spares_another_socket_that_reuses_the_descriptor(watchdog: Watchdog, pair: Pair) -> None:
+    other, other_peer = socket.socketpair()
+    with other, other_peer, watchdog.limit(pair[0].fileno(), 0.05):
+        os.dup2(other.fileno(), pair[0].fileno())
+        assert pair[1].recv(1) == b""
+        other_peer.sendall(b"y")
+        assert other.recv(1) == b"y"
 
 
 def test_socket_stays_open_if_the_block_finishes_in_time(watchdog: Watchdog, pair: Pair) -> None:
