@@ -69,12 +69,10 @@ class SingleConnectionPool:
 
     @contextmanager
     def connection(self) -> Iterator[psycopg.Connection[Row]]:
-        if self._connection is None:
-            raise psycopg.OperationalError("the connection is closed")
-        reject_stale_primary(self._connection)
-        with watchdog.limit(self._connection.fileno(), self._io_timeout_s) as limit:
+        connection = self._open_connection()
+        with watchdog.limit(connection.fileno(), self._io_timeout_s) as limit:
             try:
-                yield self._connection
+                yield connection
             except psycopg.Error as error:
                 if limit.expired:
                     raise BrokerTimeout(f"the database did not respond in {self._io_timeout_s:g} s") from error
@@ -92,16 +90,15 @@ class SingleConnectionPool:
 
     def collect_notifies(self, *, from_socket: bool) -> None:
         """Dispatch pending notifications, including those already buffered by libpq, which `select` cannot see."""
-        with self.connection() as connection:
-            if from_socket:
-                connection.pgconn.consume_input()
-            while notify := connection.pgconn.notifies():
-                if connection.pgconn.notify_handler is not None:
-                    connection.pgconn.notify_handler(notify)
+        pgconn = self._open_connection().pgconn  # these calls never block, so they need no deadline
+        if from_socket:
+            pgconn.consume_input()
+        while notify := pgconn.notifies():
+            if pgconn.notify_handler is not None:
+                pgconn.notify_handler(notify)
 
     def fileno(self) -> int:
-        with self.connection() as connection:
-            return connection.fileno()
+        return self._open_connection().fileno()
 
     def close(self) -> None:
         connection, self._connection = self._connection, None
@@ -115,6 +112,12 @@ class SingleConnectionPool:
             if connection is not None:
                 with socket.socket(fileno=os.dup(connection.fileno())) as duplicate:
                     duplicate.shutdown(socket.SHUT_RDWR)
+
+    def _open_connection(self) -> psycopg.Connection[Row]:
+        if self._connection is None or self._connection.closed:
+            raise psycopg.OperationalError("the connection is closed")
+        reject_stale_primary(self._connection)
+        return self._connection
 
 
 def dsn_with_defaults(settings: BrokerSettings) -> str:

@@ -7,7 +7,7 @@ reduces database load: it uses one connection, batches its writes, and reads onl
 from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from math import inf
 from queue import Empty
 from time import monotonic
@@ -166,8 +166,10 @@ class Channel(kombu_pgmq.Channel):
     def _get_bulk(
         self, queue: str, callback: Untyped = None, timeout: Untyped = None, max_if_unlimited: int = 10
     ) -> None:
+        if queue not in self.connection.ready_queues:
+            raise Empty
         batch_size = min(self.qos.can_consume_max_estimate() or 0, self.connection.max_batch_size)
-        if not batch_size or not self.connection.may_have_messages(queue):
+        if not batch_size:
             raise Empty
         self.connection.ready_queues.discard(queue)
         limit = self.connection.row_limit
@@ -268,12 +270,12 @@ class Transport(NonBlockingTransport, kombu_pgmq.Transport):
             self.ready_queues |= self._nonempty_queues(self._callbacks)
         while True:
             self._notified = False
-            try:
-                return super().drain_events(connection, timeout=timeout)
-            except TimeoutError:
-                self.link.collect_notifies(from_socket=False)
-                if not self._notified:
-                    raise
+            if self.ready_queues:
+                with suppress(TimeoutError):
+                    return super().drain_events(connection, timeout=timeout)
+            self.link.collect_notifies(from_socket=False)
+            if not self._notified:
+                raise TimeoutError
 
     def _nonempty_queues(self, queues: Iterable[str]) -> set[str]:
         """Find queues with visible messages in one query. A worker has about a dozen queues, most of them empty."""
@@ -289,9 +291,6 @@ class Transport(NonBlockingTransport, kombu_pgmq.Transport):
         """Mark a queue as ready. May be called during any database call."""
         self._notified = True
         self.ready_queues.add(channel.removeprefix("pgmq.q_").removesuffix(".INSERT"))
-
-    def may_have_messages(self, queue: str) -> bool:
-        return queue in self.ready_queues
 
     def verify_connection(self, connection: Untyped) -> bool:
         return True  # kombu's implementation lists all queues on every access to `Connection.connection`

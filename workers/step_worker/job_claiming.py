@@ -180,7 +180,7 @@ class Claims:
     def _claim_for_wakeups(self) -> None:
         """Claim the due jobs of the orders in the pending wake-ups, then acknowledge the wake-ups."""
         wakeups: list[tuple[float, WakeUp]] = []
-        limit = self._claim_limit()
+        limit = self._claim_limit() if self._pending else 0
         while self._pending and limit > 0:
             wakeups.append(self._pending.popleft())
             limit -= len(wakeups[-1][1].orders)
@@ -212,9 +212,9 @@ class Claims:
         it publishes, so waiting for those wake-ups would stall orders for the whole outage.
         """
         now = self._deps.clock()
-        limit = self._claim_limit()
         too_soon = not self._more_is_due and now - self._swept_at < self._settings.sweep.total_seconds()
-        if limit <= 0 or too_soon:
+        limit = 0 if too_soon else self._claim_limit()
+        if limit <= 0:
             return
         self._swept_at = now
         store, owner = self._deps.store, self._deps.lease.current
