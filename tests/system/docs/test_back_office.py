@@ -1,4 +1,4 @@
-"""Run the guides to returns, the warehouse, reports and order corrections on the pipeline of the pytest plugin."""
+"""Run the guides to returns, the warehouse, stock, reports and order corrections on the pipeline of the pytest plugin."""
 
 import csv
 import json
@@ -20,8 +20,8 @@ from tests.kit.program import order_line
 
 pytestmark = pytest.mark.process
 
-RETURNS, WAREHOUSE, DASHBOARD, ORDERS = (
-    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders")
+RETURNS, WAREHOUSE, DASHBOARD, ORDERS, STOCK = (
+    Page(f"docs/how-to/{name}.md") for name in ("returns", "warehouse", "dashboard", "manage-orders", "stock")
 )
 LINES = [{"sku": "CUP-BLUE", "quantity": 3, "amount": 3000}, {"sku": "TEA", "quantity": 1, "amount": 500}]
 NEW_ADDRESS = {"name": "Test Customer", "street": "2 Test Street", "city": "Leeds", "country": "GB"}
@@ -72,7 +72,7 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     before = datetime.now(UTC)
     assert "settled" in shop.run(*RETURNS.shell_blocks_under("Take goods back"))
     assert shop.order("A-1001").refunded == 2000
-    assert "restocked" in shop.run(RETURNS.span("orderwright report"))
+    assert "restocked" in shop.run("report returns")
 
     first, last = (str(before.date() + timedelta(days)) for days in (-1, 1))
     reports = DASHBOARD.shell_blocks_under("Reports and past states")
@@ -109,10 +109,10 @@ def test_undelivered_parcels_are_reshipped_refunded_or_closed(shop):
 
 
 def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
-    [block] = ORDERS.shell_blocks_under("Sell bundles")
+    [block] = STOCK.shell_blocks_under("Sell bundles")
     assert "TEA-SET" in shop.run(block)
     assert shop.client.get_stock("TEA-SET").available == 50
-    shop.run(f"{block.splitlines()[0]} {ORDERS.span('--price-weight')}")
+    shop.run(f"{block.splitlines()[0]} {STOCK.span('--price-weight')}")
     shop.submit("A-1001", lines=[{"sku": "TEA-SET", "quantity": 1, "amount": 2850}], total=2850)
     order = shop.order("A-1001")
     assert [(part.sku, part.amount) for part in order.lines[0].components] == [("CUP-BLUE", 2400), ("TEA", 450)]
@@ -122,9 +122,9 @@ def test_a_bundle_is_defined_and_shipped_as_its_components(shop):
 @pytest.mark.parametrize("orderwright_settings", [{"warehouses": [{"id": "MAIN"}, {"id": "LEEDS"}]}])
 def test_stock_is_counted_expected_and_transferred(shop):
     Path("stock.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,97\n", encoding="utf-8")
-    preview, nightly = ORDERS.shell_blocks_under("Count stock")[0].splitlines()
+    preview, nightly = STOCK.shell_blocks_under("Count stock")[0].splitlines()
     shop.run(f"{preview}\n{nightly.replace('10m', '0s')}")
-    block, _ = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
+    [block] = STOCK.shell_blocks_under("Expect deliveries and transfer stock")
     assert "T-1" in shop.run(block.replace("\n\n", "\n").replace("2027", str(datetime.now(UTC).year + 1)))
     levels = {
         (row["warehouse"], row["sku"]): (row["on_hand"], row["incoming"]) for row in shop.shell.json("stock", "show")
@@ -145,8 +145,8 @@ def test_a_mistyped_receipt_is_corrected(shop):
     year = str(datetime.now(UTC).year + 1)
     announce = f"stock expect MAIN CUP-GREEN 100 --delivery PO-8 --date {year}-03-01"
     shop.run(f"{announce}\nstock receive MAIN CUP-GREEN 100 --delivery PO-8")
-    _, block = ORDERS.shell_blocks_under("Expect deliveries and transfer stock")
-    shop.run(block.replace("2027", year))
+    shop.run(STOCK.span("stock adjust MAIN CUP-GREEN"))
+    shop.run(f"stock expect MAIN CUP-GREEN 90 --delivery PO-8-rest --date {year}-03-15")
     shop.run(announce)  # importing the purchase orders again changes nothing
     assert levels() == (10, 90)
     shop.run("stock receive MAIN CUP-GREEN 90 --delivery PO-8-rest")
@@ -162,26 +162,26 @@ def test_a_return_label_is_saved_as_a_file(shop):
 
 def test_a_shop_requests_a_return(shop):
     shop.submit("A-1001")
-    names = {"commands": commands, "client": shop.client, "form_id": "form-1"}
-    exec(*RETURNS.blocks("python"), names)
+    reason = commands.ReturnReason("wrong_size")
+    request = commands.CreateReturn("A-1001", lines={1: 2}, reason=reason, approve=False, label=True)
+    number = shop.client.execute(request, key="form-1").effect.return_number
     shop.pipeline.run_until_idle()
-    assert (names["number"], shop.attention()) == (1, [("A-1001", "return")])
+    assert (number, shop.attention()) == (1, [("A-1001", "return")])
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
 def test_staff_list_print_and_ship_parcels(shop):
     shop.submit("WEB-2001", "WEB-2003")
-    _dev, _left_anyway, printing = WAREHOUSE.blocks("sh")
     listing = shop.run(WAREHOUSE.span("orderwright parcels list"))
     assert ("WEB-2001" in listing, "WEB-2003" in listing) == (True, True)
     shop.run(WAREHOUSE.span("orderwright parcels shipped WEB-2001 --line"))
     assert [parcel.status for parcel in shop.order("WEB-2001").parcels] == ["delivered", "picking"]
-    assert "image/svg+xml" in shop.run(printing.replace("| lp", ""))
+    shop.run(*WAREHOUSE.shell_blocks_under("Print labels and packing slips"))
+    assert "image/svg+xml" in shop.run("parcels labels WEB-2001 --parcel 2 --file -")
     assert Path("labels.html").read_text(encoding="utf-8").count("image/svg+xml") == 2
     assert "WEB-2003" in Path("slips.html").read_text(encoding="utf-8")
-    printed = []
-    exec(*WAREHOUSE.blocks("python"), {"client": shop.client, "send_to_printer": lambda *file: printed.append(file)})
-    assert [content.count(b"image/svg+xml") for content, _ in printed] == [1]
+    batch = shop.client.print_labels("WEB-2001", parcels=["WEB-2003/2"])
+    assert batch.content.count(b"image/svg+xml") == 1
 
     for number, start in enumerate(["shipped WEB-2001", "shipped WEB-2001 --tracking", "short"]):
         shop.submit(f"W-{number}")
@@ -208,7 +208,7 @@ def test_staff_see_personalization_and_ship_several_parcels(shop):
 
 @pytest.mark.parametrize("orderwright_settings", [{"warehouse_service": "manual"}])
 def test_cancelled_parcels_that_left_are_charged_or_after_an_erasure_taken_back(shop):
-    [report] = WAREHOUSE.shell_blocks_under("Report a parcel that left anyway")
+    [report] = WAREHOUSE.shell_blocks_under("Report shipments")
     for order_id, customer_id in {"WEB-2004": "c-78", "A-1001": "c-79"}.items():  # an erased token cannot be charged
         shop.submit(order_id, customer_id=customer_id)
         shop.run(f"orders cancel {order_id}")
@@ -246,7 +246,9 @@ def test_attention_items_are_settled_and_dismissed(shop, tmp_path):
     shop.run("orders cancel WEB-2004")
     shop.pipeline.configure_services(lost_share=1)
     shop.submit("WEB-2005", "#1 it's", "-2")
-    dismiss, settle, in_bulk = ORDERS.shell_blocks_under("Work through what needs attention")
+    [dismiss] = ORDERS.shell_blocks_under("Work through what needs attention")
+    _refund, settle = ORDERS.shell_blocks_under("Refund a payment")
+    [in_bulk] = [block for block in Page("docs/operations/upgrade.md").blocks("sh") if "attention dismiss" in block]
     assert settle.split(" --reason")[0] in " ".join(shop.run("attention list -o table").split())
     shop.run(dismiss + settle)
     assert len(shop.attention()) == 2
@@ -258,12 +260,13 @@ def test_attention_items_are_settled_and_dismissed(shop, tmp_path):
 def test_orders_are_found_held_and_cancelled_and_stock_is_changed(shop):
     shop.submit("WEB-2001", customer_id="c-79", email="grace@shop.example")
     shop.submit("WEB-2003", not_before="2099-01-01")
-    _attention, by_email, order, stock = map(shop.run, ORDERS.blocks("sh")[0].splitlines())
+    _attention, by_email, order = map(shop.run, ORDERS.blocks("sh")[0].splitlines())
     assert ("WEB-2001" in by_email, "WEB-2003" in by_email) == (True, False)
-    assert ("WEB-2001: Finished" in order, "CUP-BLUE" in stock) == (True, True)
+    assert "WEB-2001: Finished" in order
     shop.run(*ORDERS.shell_blocks_under("Hold, release or cancel an order"))
     assert shop.order("WEB-2003").outcome == "cancelled"
-    shop.run(*ORDERS.shell_blocks_under("Receive and adjust stock"))
+    Path("in.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,10\n", encoding="utf-8")
+    assert "CUP-BLUE" in shop.run(*STOCK.shell_blocks_under("Receive and adjust stock"))
     assert shop.client.get_stock("CUP-BLUE").available == 100 - 3 + 100 - 2
 
 
@@ -280,7 +283,7 @@ def test_an_order_is_corrected_and_refunded(shop):
     assert (shop.order("WEB-2003").outcome, shop.attention()) == ("delivered", [])
 
     shop.submit("WEB-2001")
-    [refund] = ORDERS.shell_blocks_under("Refund a payment")
+    refund, _settle = ORDERS.shell_blocks_under("Refund a payment")
     shop.run(refund * 2)
     assert shop.order("WEB-2001").refunded == 500
 
@@ -290,8 +293,10 @@ def test_csv_files_change_stock_and_cancel_orders(shop):
     Path("in.csv").write_text("warehouse,sku,quantity\nMAIN,TEA,10\n", encoding="utf-8")
     Path("count.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-3,broken\n", encoding="utf-8")
     Path("list.csv").write_text("order_id\nA-1\n", encoding="utf-8")
-    [bulk_changes] = ORDERS.shell_blocks_under("Bulk changes from CSV")
-    shop.run(bulk_changes * 2)
+    for _ in range(2):
+        shop.run("stock receive --file in.csv --delivery truck-3")
+        shop.run("stock adjust --file count.csv --key count-2026-06")
+        shop.run(ORDERS.span("orders cancel --file"))
     assert (shop.client.get_stock("TEA").available, shop.order("A-1").outcome) == (107, "cancelled")
 
 

@@ -37,8 +37,8 @@ def test_documented_commands_succeed_and_produce_the_documented_events(
             for title in ("Diagnose a problem", "Circuit breakers", "Dead letters", "Reconciliation"):
                 runner.run(*RUNBOOK.shell_blocks_under(title))
             output = runner.run_pages(*PAGES)
-            find_orders, receive_stock, *_ = ORDERS.blocks("sh")
-            output += runner.run(find_orders + receive_stock)
+            output += runner.run(*ORDERS.shell_blocks_under("Find an order"))
+            output += runner.run("orderwright stock receive MAIN CUP-BLUE 100 --delivery truck-2")
         await_that(lambda: "OrderClosed" in runner.run("orderwright orders timeline WEB-2001"), within_s=60)
         recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
         runner.run(stop)

@@ -319,7 +319,7 @@ def test_an_email_whose_link_has_changed_is_sent_once_more(site, simulator):
 
 
 def test_the_manual_s_settings_and_custom_files_change_the_page(site, tmp_path):
-    [block] = Page("docs/how-to/returns.md").blocks("toml")
+    [block] = Page("docs/how-to/customer-page.md").blocks("toml")
     documented = {name: value for name, value in tomllib.loads(block).items() if not name.endswith("_file")}
     (directory := tmp_path / "page").mkdir()
     (directory / "fr.toml").write_text('order = "Commande {order}"\n', encoding="utf-8-sig")
