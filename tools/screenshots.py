@@ -42,7 +42,6 @@ warehouse_service = "manual"
 customer_shop_name = "Northwind Traders"
 tracking_url = "https://carrier.example/{tracking}"
 """
-BEHAVIOR = {"sample_labels": True, "drop_offs": True, "label_currency": "USD", "transit_ms": 3_600_000}
 
 ORDERS = list(islice(northwind.submissions(), 12))
 SOLD_OUT = "NW-37"
@@ -91,7 +90,7 @@ def main() -> int:
 def installation(directory: Path) -> Iterator[tuple[Program, str]]:
     """Run `orderwright dev` with a pick list. Yield the CLI runner and the dashboard URL."""
     (directory / "orderwright.toml").write_text(SETTINGS, encoding="utf-8")
-    simulator = Simulator(directory, **BEHAVIOR)
+    simulator = Simulator(directory, sample_labels=True, drop_offs=True, label_currency="USD", transit_ms=3_600_000)
     program = Program(directory, {"ORDERWRIGHT_GATEWAY_URL": simulator.url, "LOGNAME": NAME})  # the CLI's actor
     try:
         with program.running("dev", "--workers=1", "--port=0") as dev:
