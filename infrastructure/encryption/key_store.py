@@ -10,7 +10,7 @@ import os
 import uuid
 from collections import ChainMap, defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from hashlib import blake2b
 from time import monotonic
 
@@ -25,6 +25,9 @@ from orderwright.infrastructure.encryption.person_key import PersonKey, read_per
 
 CACHE_TTL_S = 4.0
 """Must be shorter than the wait of an erasure, which is the intake's `KEY_TTL_S`."""
+_REFRESH_AFTER_S = 3.0
+_KEEP_UNUSED_S = 15.0  # a call can wait this long between the prefetch of its key and its start
+_MAX_REFRESHED_KEYS = 5_000
 _MAX_CACHED_KEYS = 50_000
 _INDEX = "index"
 
@@ -42,8 +45,7 @@ class EnvelopeKeyStore:
         self._table = table
         self.masters = masters
         self._index: bytes | None = None
-        self._cache: dict[str, PersonKey | None] = {}
-        self._cache_expires_at = 0.0
+        self._cache = _KeyCache(read_at=float("-inf"))
 
     def check(self) -> None:
         """Raise `Misconfigured` if the master key does not match this installation's data."""
@@ -70,10 +72,11 @@ class EnvelopeKeyStore:
 
     def fetch(self, owners: Iterable[str]) -> Mapping[str, PersonKey | None]:
         """Load any uncached keys in one query and return the cache. Destroyed keys map to None."""
-        if monotonic() > self._cache_expires_at or len(self._cache) > _MAX_CACHED_KEYS:
-            self._cache, self._cache_expires_at = {}, monotonic() + CACHE_TTL_S
-        cache = self._cache
-        if missing := {owner for owner in owners if owner and owner not in cache}:
+        current = self._current_cache()
+        wanted = dict.fromkeys(filter(None, owners), monotonic())
+        current.used_at.update(wanted)
+        cache = current.keys
+        if missing := {owner for owner in wanted if owner not in cache}:
             rows = run_blocking(lambda: self._table.read(sorted(missing)))
             keys = {owner: self._key(rows.get(owner)) for owner in missing}
             withdrawn = {owner: key for owner, key in keys.items() if key and key.is_withdrawn}
@@ -138,6 +141,25 @@ class EnvelopeKeyStore:
         """Return the newest key owners whose names have all words of the text."""
         split, joined = ([self._term_hash(term) for term in terms] for terms in search_terms(text))
         return self._table.by_name(split, joined, limit) if split else []
+
+    def _current_cache(self) -> "_KeyCache":
+        """Refresh the cache shortly before it expires. Other callers use the old cache until then."""
+        cache = self._cache
+        now = monotonic()
+        if now > cache.read_at + _REFRESH_AFTER_S and not cache.is_refreshing:
+            cache.is_refreshing = True
+            cache = self._cache = self._refreshed(cache, now)
+        if monotonic() > cache.read_at + CACHE_TTL_S or len(cache.keys) > _MAX_CACHED_KEYS:
+            cache = self._cache = _KeyCache(read_at=monotonic())
+        return cache
+
+    def _refreshed(self, cache: "_KeyCache", now: float) -> "_KeyCache":
+        """Return the recently used keys that are neither withdrawn nor destroyed, checking them in one query."""
+        used_at = cache.used_at.copy()  # other threads add to it
+        recent = [owner for owner, at in used_at.items() if now - at < _KEEP_UNUSED_S and cache.keys.get(owner)]
+        rows = run_blocking(lambda: self._table.read(recent[-_MAX_REFRESHED_KEYS:])) if recent else {}
+        keys = {owner: cache.keys[owner] for owner, row in rows.items() if row.lookup and row.wrapped}
+        return _KeyCache(read_at=now, keys=keys, used_at={owner: used_at[owner] for owner in keys})
 
     def _name_hashes(self, names: Iterable[str]) -> set[int]:
         return {self._term_hash(term) for name in set(names) for term in index_terms(name)}
@@ -245,3 +267,13 @@ class KeyDrafts:
         if missing_names:
             self.table.add_names(missing_names)
         return keys
+
+
+@dataclass(slots=True, kw_only=True)
+class _KeyCache:
+    """Keys by owner. Each was read from the database after `read_at`, so the whole cache expires at once."""
+
+    read_at: float
+    keys: dict[str, PersonKey | None] = field(default_factory=dict)
+    used_at: dict[str, float] = field(default_factory=dict)
+    is_refreshing: bool = False
