@@ -1,25 +1,21 @@
 """Reads and writes the rows of read models in bulk.
 
-Writes use PostgreSQL's binary COPY command. COPY cannot update rows, so updates go through a temporary table.
+Inserts use PostgreSQL's binary COPY command. COPY cannot update rows, so upserts send their rows as one JSON document.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any
-from zlib import crc32
 
-from psycopg.sql import SQL, Composed, Identifier, Literal
+import orjson
+from psycopg.sql import SQL, Composed, Identifier
 
 from orderwright.application.projections.table import Key, Table
 from orderwright.infrastructure.postgres.database import Connection
 
-# A DO block, because a read-only transaction rejects CREATE ... IF NOT EXISTS even if the table exists.
-_STAGE = """DO $$ BEGIN IF to_regclass({staged_name}) IS NULL THEN
-    CREATE TEMPORARY TABLE {staged} ON COMMIT DELETE ROWS AS SELECT {columns} FROM {table} WITH NO DATA;
-ELSE
-    DELETE FROM {staged}; -- the rows of an earlier batch in this transaction
-END IF; END $$"""
-_MERGE = "INSERT INTO {table} ({columns}) SELECT {columns} FROM {staged} ON CONFLICT ({key}) DO {on_conflict}"
+_COPY = "COPY {table} ({columns}) FROM STDIN (FORMAT binary)"
+_UPSERT = """INSERT INTO {table} ({columns}) SELECT * FROM json_to_recordset(%s::json) AS r({typed_columns})
+ON CONFLICT ({key}) DO {on_conflict}"""
 # LIMIT forces one index lookup per key, even if the table was empty when it was last analyzed.
 _READ = """SELECT r.* FROM unnest({arrays}) AS k({key})
 CROSS JOIN LATERAL (SELECT {columns} FROM {table} AS t WHERE {same_key} LIMIT 1) AS r"""
@@ -53,26 +49,22 @@ class PostgresRowStore:
 
     def insert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
         """Insert rows, which must not exist yet."""
-        self._copy("COPY {table} ({columns}) FROM STDIN (FORMAT binary)", table, rows)
-
-    def upsert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
-        """Add rows or replace those with the same key."""
-        self.stage(table)
-        self._copy("COPY {staged} ({columns}) FROM STDIN (FORMAT binary)", table, rows)
-        self.execute(_statement(_MERGE, table))
-
-    def stage(self, table: Table) -> None:
-        """Empty the staging table, or create it if it is missing, for example after a rollback to a savepoint."""
-        self.execute(_statement(_STAGE, table))
-
-    def _by_keys(self, statement: bytes, keys: Collection[Key]) -> Iterable[Sequence[Any]]:
-        return self._connection.execute(statement, list(map(list, zip(*keys, strict=True))), prepare=False)
-
-    def _copy(self, template: str, table: Table, rows: Iterable[Sequence[Any]]) -> None:
-        with self._connection.cursor().copy(_statement(template, table)) as copy:
+        with self._connection.cursor().copy(_statement(_COPY, table)) as copy:
             copy.set_types(list(table.columns.values()))
             for row in rows:
                 copy.write_row(row)
+
+    def upsert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
+        """Add rows or replace those with the same key."""
+        records = [dict(zip(table.columns, row, strict=True)) for row in rows]
+        for column, kind in table.columns.items():
+            if kind in {"numeric", "double precision"}:  # as text, because a JSON number cannot be NaN or infinite
+                for record in records:
+                    record[column] = None if record[column] is None else str(record[column])
+        self._connection.execute(_statement(_UPSERT, table), [orjson.dumps(records).decode()])
+
+    def _by_keys(self, statement: bytes, keys: Collection[Key]) -> Iterable[Sequence[Any]]:
+        return self._connection.execute(statement, list(map(list, zip(*keys, strict=True))), prepare=False)
 
 
 def column_list(names: Iterable[str]) -> Composed:
@@ -81,13 +73,11 @@ def column_list(names: Iterable[str]) -> Composed:
 
 @cache
 def _statement(template: str, table: Table) -> bytes:
-    # Behind a pooler, a staging table outlives the process, so its name depends on its columns.
-    staged = Identifier("pg_temp", f"staged_{table.name}_{crc32(repr(table.columns).encode()):x}")
+    typed_columns = [SQL("{} {}").format(Identifier(name), SQL(kind)) for name, kind in table.columns.items()]
     updates = [SQL("{0} = excluded.{0}").format(Identifier(name)) for name in table.columns if name not in table.key]
     statement = SQL(template).format(
         table=Identifier(table.name),
-        staged=staged,
-        staged_name=Literal(staged.as_string()),
+        typed_columns=SQL(", ").join(typed_columns),
         columns=column_list(table.columns),
         key=column_list(table.key),
         arrays=SQL(", ".join(f"%b::{table.columns[name]}[]" for name in table.key)),

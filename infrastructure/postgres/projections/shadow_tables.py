@@ -15,7 +15,6 @@ from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, Page, PartitionFilter
-from orderwright.infrastructure.postgres.projections.row_store import PostgresRowStore
 from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl
 from orderwright.infrastructure.postgres.queries import load
 
@@ -52,7 +51,6 @@ class ShadowTables:
                     self._ddl.create_like_live(table.name, self.schema)
                 else:
                     self._ddl.create(table, self.schema)
-                PostgresRowStore(self._connection).stage(table)
 
     def exist(self) -> bool:
         return all(self._ddl.exists(self.copy(table.name)) for table in self.model.tables)

@@ -1,8 +1,9 @@
 """Custom projections on PostgreSQL: writing, versions, diff, switch, rollback and dependent views."""
 
 from contextlib import closing
-from datetime import timedelta
+from datetime import date, timedelta
 from decimal import Decimal
+from itertools import zip_longest
 
 import pytest
 
@@ -118,6 +119,34 @@ def test_every_column_type_round_trips_and_skus_are_decoded(database):
     replay(database, Toggle(), page=1)
     assert execute(database, 'SELECT a FROM "user"') == [("#1",)]
     assert verify(database, [Toggle()]) == []
+
+
+def test_unusual_values_are_stored_exactly(database):
+    values = {
+        "text": ["", "null", 'a "b" \\ %s \N{SNOWMAN}\n', None],
+        "bigint": [2**63 - 1, -(2**63), None],
+        "numeric": [Decimal("1.500"), Decimal("NaN"), Decimal("0.1234567890123456789012345"), None],
+        "double precision": [float("nan"), float("inf"), float("-inf"), -0.0, 0.1 + 0.2, 5e-324, None],
+        "date": [date.min, date.max, None],
+        "text[]": [[], ["NULL", "", "{a,b}", '"'], None],
+        "jsonb": ["text", "null", '{"a": 1}', 1, False, [], [None], {"a": None}, None],
+    }
+    columns = dict(zip("abcdefg", values, strict=True))
+    rows = [(number, *row) for number, row in enumerate(zip_longest(*values.values()))]
+
+    class Unusual(Projection):
+        name = "unusual"
+        table = Table("unusual", {"id": "integer", **columns}, key=["id"])
+
+        @handles(events.StockReceived)
+        def received(self, envelope, batch):
+            for row in rows:
+                batch.upsert(self.table, **dict(zip(self.table.columns, row, strict=True)))
+
+    receive(database, cup=1)
+    replay(database, Unusual())
+    assert repr(execute(database, "SELECT * FROM unusual ORDER BY id")) == repr(rows)
+    assert execute(database, "SELECT id FROM unusual WHERE g IS NULL") == [(8,)]
 
 
 @pytest.mark.parametrize("relation", ["receipts", "report"])
