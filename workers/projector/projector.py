@@ -1,8 +1,8 @@
 """The projector loop, which applies new events to the read models.
 
-After each batch of events, the loop pauses for a quarter of a second. A batch costs about 40 statements however small it
-is, and the pause lets most orders pass all their steps within one. The loop skips the pause while it has a backlog of
-events. When no events arrive, it sleeps until a writer notifies it.
+After each batch of events, the loop pauses for a quarter of a second, or for a second under steady load. A batch costs
+about 30 statements however small it is, and the pause lets most orders pass all their steps within one. The loop skips
+the pause while it has a backlog of events. When no events arrive, it sleeps until a writer notifies it.
 
 Each batch is one transaction. If the database connection breaks, the loop retries the batch and loses no data.
 
@@ -26,8 +26,9 @@ from orderwright.domain.errors import Transient
 log = structlog.get_logger()
 
 PAUSE_S = 0.25
-# Under heavy load, a longer pause merges several changes to an order into one row update.
-HEAVY_LOAD_EVENTS, HEAVY_LOAD_PAUSE_S = 1000, 1.0
+STEADY_LOAD_PAUSE_S = 1.0
+STEADY_LOAD_EVENTS_PER_S = 400  # about 20 orders per second
+STEADY_LOAD_BATCHES = 2  # one busy batch can be a single large order
 HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
 
 
@@ -52,6 +53,7 @@ class Projector:
         self._woken: SimpleQueue[None] = SimpleQueue()  # unlike `PollingLoop`, safe to use from a signal handler
         self._backoff = Backoff()
         self._failed_at = float("-inf")
+        self._busy_batches = 0  # consecutive batches at the rate of a steady load
         self._heartbeat = heartbeat or NullHeartbeat()
 
     def run(self) -> None:
@@ -103,8 +105,11 @@ class Projector:
     def _next_pause_s(self, result: AdvanceResult) -> float:
         if result.more:
             return 0.0
-        if result.events >= HEAVY_LOAD_EVENTS:
-            return HEAVY_LOAD_PAUSE_S
+        last_pause_s = STEADY_LOAD_PAUSE_S if self._busy_batches >= STEADY_LOAD_BATCHES else PAUSE_S
+        is_busy = result.events >= STEADY_LOAD_EVENTS_PER_S * last_pause_s
+        self._busy_batches = self._busy_batches + 1 if is_busy else 0
+        if self._busy_batches >= STEADY_LOAD_BATCHES:
+            return STEADY_LOAD_PAUSE_S
         return PAUSE_S if result.events or result.held_back else self._idle_pause_s()
 
     def _idle_pause_s(self) -> float:

@@ -74,6 +74,20 @@ def test_the_projector_pauses_unless_a_page_was_full() -> None:
     assert [pause_after(Projector(ScriptedProjections([])), result) for result in results] == [0, PAUSE_S, PAUSE_S]
 
 
+@pytest.mark.parametrize(
+    ("events", "pauses"),
+    [
+        pytest.param([20, 60, 20], [0.25, 0.25, 0.25], id="quiet shop"),
+        pytest.param([300, 20, 300], [0.25, 0.25, 0.25], id="single large orders"),
+        pytest.param([150, 150, 600, 600], [0.25, 1, 1, 1], id="steady load"),
+        pytest.param([150, 150, 200, 50], [0.25, 1, 0.25, 0.25], id="falling load"),
+    ],
+)
+def test_the_projector_pauses_longer_only_under_steady_load(events: list[int], pauses: list[float]) -> None:
+    projector = Projector(ScriptedProjections([]))
+    assert [pause_after(projector, AdvanceResult(events=count)) for count in events] == pauses
+
+
 def test_long_sleep_when_idle_and_no_events_are_pending() -> None:
     projector = Projector(ScriptedProjections([]), listener=SilentAppendListener())
     assert pause_after(projector, AdvanceResult()) == MAX_SLEEP_S
