@@ -14,6 +14,13 @@ from tests.kit.docs.page import Page
 from tests.kit.program import order_line
 
 RULES = Page("docs/how-to/business-rules.md")
+DECLINED_PAYMENT_TEST = """
+def test_a_declined_payment_cancels_the_order(orderwright_pipeline):
+    orderwright_pipeline.configure_services(hard_decline_share=1)
+    orderwright_pipeline.client.submit(ORDER)
+    orderwright_pipeline.run_until_idle()
+    assert orderwright_pipeline.client.get_order("SHOP-1").outcome == "cancelled"
+"""
 
 
 @pytest.fixture(scope="session")
@@ -39,7 +46,10 @@ def test_the_guides_tests_pass_in_a_new_project(tmp_path):
     guide = Page("docs/how-to/python-client.md")
     guide.write_files(tmp_path)
     RULES.write_files(tmp_path)
-    *_, tests, settings = guide.blocks("python")
+    first, *_, test, settings = guide.blocks("python")
+    order = first[first.index("ORDER = ") : first.index("client = ")]
+    tests = order + test + DECLINED_PAYMENT_TEST
+    (tmp_path / "test_checkout.py").write_text(tests, encoding="utf-8")
     (tmp_path / "test_with_settings.py").write_text(f"import pytest\n{tests}{settings}", encoding="utf-8")
     result = subprocess.run(
         [sys.executable, "-m", "pytest", "-Werror", f"--basetemp={tmp_path / 'temp'}"],

@@ -23,14 +23,13 @@ def test_openapi_export_works_and_both_examples_pass_the_conformance_checks(tmp_
         pytest.skip("openssl or curl is not installed")
     for name in ("warehouse_service.py", "gift_cards.py"):
         shutil.copy(ROOT / "examples" / name, tmp_path)
-    over_http, manual_scan, in_python = PAGE.blocks("sh")
+    over_http, in_python = PAGE.blocks("sh")
     wait = "until curl -s http://127.0.0.1:8100; do read -t 0.2 <> <(:) || true; done\n"
     start, check = over_http.split("orderwright services check", 1)
-    list_picks, scan = manual_scan.splitlines()
+    list_picks = 'curl -H "Authorization: Bearer $ORDERWRIGHT_SERVICE_TOKEN" http://127.0.0.1:8100/'
     chosen = "reference=$(python -c \"import json; print(min(json.load(open('before.json'))['to_pick']))\")"
-    scanned = (
-        f"{list_picks} >before.json\n{chosen}\n{scan.replace('REFERENCE', '$reference')}\n{list_picks} >after.json\n"
-    )
+    scan = f"{list_picks}scans/$reference -X POST"
+    scanned = f"{list_picks} >before.json\n{chosen}\n{scan}\n{list_picks} >after.json\n"
     script = f"{start}{wait}orderwright services check{check}{scanned}{in_python}"
     script = script.replace("8100", str(reserve_port()))
     result = run_script(

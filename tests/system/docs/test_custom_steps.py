@@ -1,7 +1,6 @@
 """The guide to custom steps and the ERP example, on PostgreSQL through the pytest fixture."""
 
 import json
-import runpy
 import shlex
 import sys
 from datetime import timedelta
@@ -103,8 +102,15 @@ def test_a_late_answer_after_the_authorization_expired_is_charged_once(pipeline,
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"custom_steps": ["shop_steps:approval"]}])
-def test_the_guides_test_passes(pipeline, tmp_path):
-    runpy.run_path(str(tmp_path / "test_steps.py"))["test_a_late_approval_ships_the_order"](pipeline)
+def test_a_late_approval_ships_the_order(pipeline, erp):
+    submit(pipeline, erp, "A")
+    pipeline.advance_time(timedelta(days=3))
+    pipeline.run_until_idle()
+    assert pipeline.client.get_order("A").steps[0].status == "timed_out"
+
+    pipeline.client.execute(CompleteStep("A", name="approval"))
+    pipeline.run_until_idle()
+    assert pipeline.client.get_order("A").outcome == "delivered"
 
 
 @pytest.mark.parametrize("orderwright_settings", [{"custom_steps": ["shop_steps:engraving", "shop_steps:approval"]}])

@@ -1,4 +1,4 @@
-"""Run the commands of the webhook guide and check its list of Stripe events."""
+"""Check the settings and the webhook commands of the guide to external services, and the list of Stripe events."""
 
 import os
 import re
@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.settings.startup_settings import load
+from orderwright.infrastructure.gateways.missing_settings import missing_settings
 from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook
 from tests.kit.docs.page import Page, run_script
@@ -14,6 +16,16 @@ from tests.kit.servers.ports import reserve_port
 
 PAGE = Page("docs/how-to/external-services.md")
 STRIPE = Page("docs/how-to/stripe.md")
+
+
+def test_the_settings_for_going_live_are_complete(tmp_path: Path) -> None:
+    [text] = PAGE.blocks("toml")
+    for name in re.findall(r"/etc/orderwright/(\w+)", text):
+        (tmp_path / name).write_text("sk_test_" + "x" * 32, encoding="utf-8")
+    file = tmp_path / "orderwright.toml"
+    file.write_text(text.replace("/etc/orderwright", str(tmp_path)), encoding="utf-8")
+    settings, _ = load(environment={"ORDERWRIGHT_CONFIG": str(file)})
+    assert (settings.payment_service, list(missing_settings(settings))) == ("stripe", [])
 
 
 def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -> None:

@@ -11,12 +11,12 @@ def test_examples_run_as_one_program(database, tmp_path, monkeypatch, capsys):
     guide.text = guide.text.split("\n## Test your application\n")[0]  # test_application_testing.py runs the rest
     exec("\n".join(guide.blocks("python")), names)
     with names["client"] as client:
-        assert client.get_order("SHOP-1").status == "held"
+        order = client.get_order("SHOP-1", personal_data=True)
+    assert (order.status, order.customer.ship_to.city) == ("held", "Berlin")
     assert capsys.readouterr().out.splitlines() == [
         "placed []",
         "0",
-        "Berlin",
         "applied",
         "SHOP-1 OTHER",
-        "held HoldPlaced",
+        "held",
     ]

@@ -85,7 +85,29 @@ async def asynchronous(client: AsyncClient) -> None:
     await client.get_order("1", personal=True)  # wrong
     await client.wait_for("1", "shiped")  # wrong
 """.replace("HEAD", '"order_id": "1", "currency": "EUR", "shipping": 0, "total": 5')
+# The guide's example reads the order that these requests create, partly cancel and find in the event feed.
+TYPESCRIPT_REQUESTS = """
+await api.POST("/orders", {
+  body: {
+    order_id: "#2026/7", currency: "EUR", shipping: 490, total: 3080,
+    lines: [{ sku: "CUP-BLUE", name: "Blue cup", quantity: 2, amount: 2590 }],
+    ship_to: { name: "Example Customer", street: "1 High St", postal_code: "N1 9GU", city: "London", country: "GB" },
+    payment: { token: "tok_1NvX" },
+  },
+});
+const { data: result } = await api.POST("/orders/{order_id}/cancel", {
+  params: { path, header: { "Idempotency-Key": "ticket-18" } },
+  body: { lines: [{ line: 1, quantity: 1 }] },
+});
+console.log(result?.status);
+const { data: page } = await api.GET("/events", { params: { query: { after: 0, types: ["OrderPlaced"] } } });
+for (const item of page?.items ?? []) {
+  if (item.type === "OrderPlaced") console.log(item.order_id, item.event.total.amount);
+}
+"""
 TYPESCRIPT_MISTAKES = """
+import type { webhooks } from "./api.js";
+type Shipped = webhooks["parcel.shipped"]["post"]["requestBody"]["content"]["application/json"];
 // @ts-expect-error
 order?.status === "shiped";
 // @ts-expect-error
@@ -146,6 +168,7 @@ def test_pyright_accepts_the_examples_and_reports_misspellings(project, programs
 def test_the_generated_typescript_client_compiles_and_sends_the_requests_of_the_guide(programs, database):
     guide, directory = Page("docs/how-to/http-api.md"), programs.parents[1]
     [example] = guide.blocks("ts")
+    example = example.replace("const { data: order }", TYPESCRIPT_REQUESTS + "const { data: order }")
     with api_server(database) as api:
         _npx, generator, *arguments = shlex.split(guide.span("npx openapi-typescript"))
         arguments = [argument.replace("http://127.0.0.1:8080", api.url) for argument in arguments]
@@ -167,4 +190,4 @@ def test_the_generated_typescript_client_compiles_and_sends_the_requests_of_the_
         result = run(programs / "tsc", *options, "example.mts", "mistakes.mts", at=directory)
         assert result.returncode == 0, result.stdout + result.stderr
         result = run("node", "example.mjs", at=directory)
-    assert result.stdout.splitlines() == ["placed applied", "#2026/8 3080"], result.stderr
+    assert result.stdout.splitlines() == ["applied", "#2026/7 3080", "cancelling"], result.stderr

@@ -1,15 +1,17 @@
 """Test submitting order exports from shop platforms through the CLI, on a real database."""
 
 import json
+from contextlib import suppress
 from importlib.resources import files
 
 import pytest
 
-from orderwright import Client
+from orderwright import Client, NotFound, Refused
+from orderwright.commands import FlagShopChange, ShopChange
+from orderwright.imports import from_shopify
 from tests.integration.entrypoints.cli.shop_operator import operator as cli  # noqa: F401 - a fixture
 from tests.kit.corpus import VALID_ORDER
 from tests.kit.imports.exports import SAMPLES, shopify_order, shopify_rows, write_rows
-from tests.kit.paths import ROOT
 
 
 @pytest.fixture
@@ -169,13 +171,24 @@ def test_the_rejects_file_can_be_submitted(operator, submit, tmp_path):
     operator.run(f"submit {rejects} --sku-from-name")
 
 
-def test_the_documented_webhook_handler_flags_changes(operator, submit):
-    page = (ROOT / "docs/how-to/import-shop-exports.md").read_text(encoding="utf-8")
-    exec(page.split("```python")[1].split("```")[0], example := {})
+def handle_webhook(client, body):
+    """Submit a Shopify order or flag its changes, as a shop's own program does with the public converters."""
+    result = from_shopify(body)
+    if result.order:
+        [outcome] = client.submit_many([result.order])
+        if isinstance(outcome, Refused):
+            assert outcome.is_known, outcome.errors
+            client.execute(FlagShopChange(result.order_id, change=ShopChange.EDITED, revision=str(result.order)))
+    for change in result.changes:
+        with suppress(NotFound):  # the order was never submitted
+            client.execute(FlagShopChange(result.order_id, change=change))
+
+
+def test_a_webhook_handler_flags_changes(operator, submit):
     submit(shopify_rows())
     moved = {"shipping_address": shopify_order()["shipping_address"] | {"city": "York"}}
     for changes in ({}, {"name": "#2", "cancelled_at": "2026-01-01"}, moved, {"cancelled_at": "2026-01-01"}):
-        example["handle_order"](Client.from_runtime(operator.runtime), json.dumps(shopify_order(**changes)))
+        handle_webhook(Client.from_runtime(operator.runtime), json.dumps(shopify_order(**changes)))
     assert sorted(item.problem.split()[3] for item in operator.items()) == ["cancelled", "edited"]
 
 
