@@ -53,6 +53,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     # Picking
     picking: bool = False  # a warehouse service or the pick list has the parcel
     picking_since: datetime | None = None
+    withdrawn_at: datetime | None = None  # when the last pick was cancelled
     pick: str = ""  # the warehouse service's reference
     due: datetime | None = None  # the deadline for shipping or for a store pickup
     leaving: bool = False  # the warehouse service could not cancel the pick
@@ -258,6 +259,7 @@ def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillm
         case events.StandDownStarted(key=key, ordinal=ordinal, at=at):
             return replace(parcel, open="stand_down", open_key=key, open_since=at, stand_downs=ordinal)
         case events.PickWithdrawn():
+            parcel = replace(parcel, withdrawn_at=event.at)
             return replace(parcel, open=None, picking=False, pick="", leaving=False, ready_for_pickup=False)
         case events.StandDownRefused():
             return replace(parcel, open=None, leaving=True)

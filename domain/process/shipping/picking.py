@@ -7,7 +7,7 @@ units manually.
 """
 
 from collections.abc import Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
@@ -41,7 +41,7 @@ from orderwright.domain.process.shipping.departures import pickup_reference, rec
 from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.stock.allocation import next_warehouse
 from orderwright.domain.streams import fulfillment_id, stock_stream
-from orderwright.domain.values import Units, add_units, by_sku
+from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units
 
 WAREHOUSE = "warehouse"
 SHORT_PICK = "short pick"
@@ -58,7 +58,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     deferral = None if parcel.open else defer_until_payable(view, context)
     if deferral is not None:
         return deferral
-    due = context.now + context.policy.pick_within
+    due = _due_time(view, parcel, context)
     start = fulfillments.StartPick(due=due, at=context.now, address=view.order.address)
 
     is_picked_by_staff = parcel.created and parcel.created.sender in {"person", "customer"}
@@ -84,6 +84,23 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
         service_name=parcel.service_name(),
     )
     return external_call(changes, request, parcel.open_since, context)
+
+
+def _due_time(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> datetime:
+    """Keep the due time of the parcel's last pick, or of a parcel that an edit replaced with this one.
+
+    The period restarts if nobody could ship for a whole period, for example during a backorder, or if a pickup was ready.
+    """
+    period = context.policy.pick_within
+    contents = by_line(parcel.units)
+    has_added_line = any(line.edit and contents[line.number] for line in view.placed.lines)
+    due = context.now + period
+    for other in view.fulfillments.values():
+        is_replaced = has_added_line and other.stood_down and common_units(other.removed, view.order.edited_out)
+        is_recent = other.withdrawn_at and context.now - other.withdrawn_at < period
+        if (other is parcel or is_replaced) and is_recent and other.due and not other.last_ready:
+            due = min(due, other.due)
+    return due
 
 
 def _still_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> list[fulfillments.ReportReady]:
