@@ -181,10 +181,12 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
 
     `order_id` and `number` identify the return, which belongs to this order or to one of its replacement orders.
 
-    `amount` is the price of `units` and `shipping`, minus the return fee and two deductions. `deducted` is for earlier
+    `amount` is the price of `units` and `shipping`, minus the return `fee` and two deductions. `deducted` is for earlier
     refunds made through Orderwright. `deducted_external` is for chargebacks and for refunds made directly at the
-    payment provider. Amounts are in minor units.
+    payment provider. Amounts are in minor units. Schema 1 does not state the fee.
     """
+
+    SCHEMA = 2
 
     order_id: str
     number: int
@@ -194,6 +196,7 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
     deducted: int
     deducted_external: int
     at: datetime
+    fee: int = 0
 
     def summary(self) -> str:
         return f"{format_money(self.amount)} credited for return {self.number} of order {decode_id(self.order_id)}"

@@ -234,11 +234,11 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
 
 
 def _return_fee(view: OrderView, number: int) -> Money | None:
-    """Return the fee that was deducted from refund `number`, if that refund settles one of the order's returns."""
+    """Return the fee that was deducted from refund `number`, if that refund settles a return of any related order."""
     refund = view.payment.refunds[number]
-    for settled in filter(None, (item.settlement for item in view.returns.by_number.values())):
-        if settled.fee and settled.at == refund.approved_at and by_line(settled.units) == by_line(refund.units):
-            return Money(amount=settled.fee, currency=view.placed.total.currency)
+    for credit in view.returns.credits:
+        if credit.fee and credit.at == refund.approved_at and by_line(credit.units) == by_line(refund.units):
+            return view.money(credit.fee)
     return None
 
 

@@ -204,6 +204,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
         amount=paid.money(due - external - own),
         deducted=own,
         deducted_external=external,
+        fee=terms.fee,
         at=terms.at,
     )
 

@@ -162,3 +162,11 @@ def test_the_return_of_an_erased_customer_is_refunded_without_emails_or_problems
     monkeypatch.setattr(stocked.world.key_store, "decrypt_person", lambda _person: None)
     stocked.take_back("o1", None)
     assert (stocked.amounts("refunds"), len(inbox), stocked.items(), list(stocked.store.runs())) == ([4000], 0, [], [])
+
+
+def test_the_refund_of_a_replacements_return_names_its_fee(stocked, inbox):
+    replacement = stocked.take_back("o1", {2: 1}, resolution="replace").replacement_id
+    stocked.ship(replacement)
+    stocked.take_back(replacement, {2: 1}, fee=250)
+    [refund] = (text_of(email) for email in inbox if "Erstattung" in email["Subject"])
+    assert "Rücksendegebühr von 2,50\xa0€" in refund

@@ -566,6 +566,7 @@ SHAPES_2["StockBackordered"] = {
     "only_at": ["key"],
     "bundle": [_COMPONENT],
 }
+SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
 SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
 META = {
