@@ -85,7 +85,7 @@ class CounterSales:
         A warehouse that first had the SKU after the movement is left alone, because its opening stock covers that.
         """
         if self.warehouse not in {"", *self.handler.warehouses}:
-            raise CommandRefused("the shop's setting counter_warehouse names no warehouse")
+            raise CommandRefused("the counter's warehouse does not exist. Ask an administrator to choose another one")
         warehouses = {stock_stream(name, encode_id(movement.sku)): name for name in self.handler.warehouses}
         stocked = [warehouses[stream] for stream in self.handler.store.stock.moved_by(warehouses, movement.at)]
         actor = f"shop:{self.name}"
@@ -99,7 +99,7 @@ class CounterSales:
         if not allowed or any(self.handler.stock_handler(actor=actor, key="", dry_run=True).booked(commands)):
             return False
         if len(allowed) > 1:
-            raise CommandRefused("several warehouses have the SKU. Set the shop's counter_warehouse")
+            raise CommandRefused("several warehouses have the SKU. Ask an administrator to choose one for the counter")
         return self.handler.execute(allowed[0], actor=actor, dry_run=self.dry_run).status is Status.APPLIED
 
 

@@ -177,7 +177,10 @@ def test_a_setting_names_the_counters_warehouse_if_several_have_the_sku(connect)
     shop.advance(600)
     order = shop.fake.sell_at_counter({"CUP": 5})
     assert on_sale(shop) == 25
-    assert "counter_warehouse" in shop.problems(order)[0]
+    assert shop.problems(order)[0].endswith("Ask an administrator to choose one for the counter")
+    shop.open(shop.values, shop.options | {"counter_warehouse": "GONE"})
+    assert on_sale(shop) == 25
+    assert "the counter's warehouse does not exist" in shop.problems(order)[0]
     for warehouse in ("STORE", "MAIN"):  # a changed setting does not deduct the sale again
         shop.open(shop.values, shop.options | {"counter_warehouse": warehouse})
         assert on_sale(shop) == 25
