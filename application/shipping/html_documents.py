@@ -33,6 +33,7 @@ class Slip(NamedTuple):
     parcel: PickListEntry
     barcode: str
     warning: str
+    backordered: Sequence[tuple[str, str, int]]  # SKU, name and quantity
 
 
 def render_slips(slips: Sequence[Slip], settings: Settings) -> bytes:

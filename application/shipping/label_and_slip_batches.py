@@ -25,8 +25,9 @@ from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
 from orderwright.application.shipping.parcel_barcodes import barcode_number
 from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.id_encoding import encode_id, validate_id
+from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.streams import fulfillment_stream
@@ -146,10 +147,13 @@ class PrintBatchBuilder:
 
     def _slip(self, parcel: _Parcel) -> Slip:
         stream = fulfillment_stream(parcel.view.order_id, parcel.number)
+        lines = parcel.view.placed.lines_by_number()
+        missing = as_ordered(parcel.view.placed.bundles, [item.units for item in parcel.view.order.backorders])
         return Slip(
             pick_list_entry(parcel.view, parcel.number, self.documents.key_store),
             barcode_number(next(event for event in parcel.events if event.stream == stream)),
             reason_not_to_ship(parcel.view, parcel.number),
+            [(decode_id(units.sku), lines[units.line].name, units.quantity) for units in missing if units.quantity],
         )
 
     def _select(self, selection: Selection) -> tuple[list[_Parcel], list[SkippedParcel], bool]:

@@ -146,9 +146,8 @@ def change_to_check(view: OrderView, number: int) -> str:
 def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequence[Units] = ()) -> PickListEntry:
     """Describe a parcel. `goods` defaults to its contents."""
     parcel = view.fulfillments[number]
-    placed = view.order.placed
-    assert placed is not None  # noqa: S101 - it has a parcel
-    assert parcel.created is not None  # noqa: S101 - as above
+    placed = view.placed
+    assert parcel.created is not None  # noqa: S101 - callers pass only created parcels
     person: Person | None = keys.decrypt_person(placed.person)
     texts = placed.line_texts(person)
     names = {n.number: " ".join(filter(None, (n.name, texts.get(n.bundle or n.number)))) for n in placed.lines}

@@ -12,6 +12,7 @@ from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.outside import BuyLabel, PaymentDeclined
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.values import OrderLine
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import PostgresPipeline, drive
 from tests.kit.web.browser import Browser
@@ -100,6 +101,14 @@ def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresPipelin
         ("slip of order o2",),
     ]
     assert packer.get("/slip/7/o2").status_code == 409
+
+
+def test_a_packing_slip_lists_the_backordered_items(shop: PostgresPipeline, packer: Browser) -> None:
+    cup = OrderLine(number=1, sku="cup", quantity=1, amount=500)
+    shop.place_lines("o3", cup, OrderLine(number=2, sku="vase", name="Tall vase", quantity=2, amount=900))
+    drive(shop, lambda: picking(shop, "o3"), wake_ready_jobs=True)
+    assert "will follow later: 2 vase Tall vase" in " ".join(packer.page("/slip/1/o3").text.split())
+    assert "follow later" not in packer.page("/slip/1/o1").text
 
 
 def test_short_pick_asks_again_if_the_write_off_grew(shop: PostgresPipeline, packer: Browser) -> None:
