@@ -44,7 +44,6 @@ def _targets(action: Action) -> Mapping[str, Mapping[str, object]]:
         "stock": {"warehouse": action.warehouse or None, "sku": decode_id(action.sku)},
         "delivery": {"delivery": action.delivery},
         "dead_letter": {"dead_letter_id": action.number},
-        "refund_jobs": {"q": f"order={action.order_id} step=refund"},
     }
 
 
@@ -75,7 +74,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.REFUND_UNITS: _RESHIP_OR_REFUND,
     ActionName.REFUND_ALL: _REFUND,
     ActionName.WITHDRAW_REFUND: _VIEW_ORDER,  # the dashboard has no form for it
-    ActionName.REVIEW_FAILED_REFUNDS: ("dead_letters", "Review failure", "refund_jobs"),
+    ActionName.REVIEW_FAILED_REFUNDS: _VIEW_ORDER,  # that page lists the order's failures
     ActionName.REPORT_SHIPPED: ("shipped_form", "Report what left", "parcel"),
     ActionName.UNPACK_PARCEL: ("pack_parcel", "Repack or unpack", "parcel"),
     ActionName.SET_PARCEL_DETAILS: ("label_details_form", "Enter parcel details", "parcel"),

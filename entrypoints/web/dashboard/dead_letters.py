@@ -86,7 +86,7 @@ def show(context: RequestContext, dead_letter_id: int) -> Page:
         "body": (record.body or b"")[:MAX_BODY_BYTES].decode("utf-8", "backslashreplace") if revealed else "",
         "is_unknown": is_unknown,
         "is_refund": detail.resolution == "refused_refund",
-        "advice": detail.advice.splitlines()[:1] if is_unknown else [],
+        "advice": detail.advice.splitlines()[0] if is_unknown else "",
         "may_be_captured": is_unknown and record.run is not None and _is_authorization(record.run),
     }
     return Page("dead_letter.html", data)
@@ -162,7 +162,9 @@ def operator(context: RequestContext) -> Operator:
 
 def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
     """Describe what a retry would do, without internal request names."""
-    if record.run is None or not dry_run.would_run or record.run.step in {Step.CUSTOM, Step.UNDO}:
+    if not dry_run.would_run:
+        return "would not help, because it is no longer needed or would fail again"
+    if record.run is None or record.run.step in {Step.CUSTOM, Step.UNDO}:
         return dry_run.outlook
     step = STEPS[record.run.step]
     if not dry_run.request:

@@ -1,5 +1,7 @@
 """Dashboard dead letter views: retry previews, single actions and bulk operations."""
 
+import re
+
 import pytest
 
 from orderwright.domain import outside
@@ -83,3 +85,15 @@ def test_bulk_operation_runs_in_batches(
     assert len(shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'")) == 1
     assert "Finished" in admin.confirm(first).text
     drive(shop, lambda: shop.closed("o1", "o2", "o3"))
+
+
+@pytest.mark.parametrize("error", [Poison("run `orderwright doctor`"), OutcomeUnknown("E_TIMEOUT")])
+def test_codes_and_commands_are_only_in_the_collapsed_details(
+    shop: PostgresPipeline, admin: Browser, error: Exception
+) -> None:
+    create_dead_letters(shop, outside.CapturePayment, error, "o1")
+    before, details, after = re.split("</?details.*?>", admin.get("/dead-letter/1").text.partition("<main")[2])
+    assert "<h1>Could not " in before
+    for text in (str(error), "Dead letter", "CapturePayment"):
+        assert text in details
+        assert text not in before + after
