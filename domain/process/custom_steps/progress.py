@@ -111,10 +111,14 @@ def is_stalled(view: OrderView, point: Point) -> bool:
     points = POINTS[: POINTS.index(point) + 1]
     for task in tasks(view):
         is_waiting = task.run.status in _WAITING and not withdrawal_cause(view, task)
-        has_failed = any((step, task.parcel, task.ordinal) in view.process.failed for step in (Step.CUSTOM, Step.UNDO))
-        if task.step.before in points and (is_waiting or has_failed):
+        if task.step.before in points and (is_waiting or has_failed(view, task)):
             return True
     return False
+
+
+def has_failed(view: OrderView, task: Task) -> bool:
+    """Return whether the call of the step or of its `undo` is a dead letter."""
+    return any((step, task.parcel, task.ordinal) in view.process.failed for step in (Step.CUSTOM, Step.UNDO))
 
 
 def withdrawal_cause(view: OrderView, task: Task) -> WithdrawalCause | None:

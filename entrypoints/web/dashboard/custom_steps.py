@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
+from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps import progress, signals
 from orderwright.domain.process.custom_steps.progress import Task
@@ -35,7 +37,9 @@ def index(context: RequestContext) -> Page:
     orders: list[list[OrderStep]] = [
         list(steps) for _, steps in islice(groupby(started, attrgetter("order_id")), PAGE_SIZE + 1)
     ]
+    views = read_views(context.services.handler.store, [parse_id(steps[0].order_id) for steps in orders])
     data = {
+        "failed_steps": failed_steps(*views),
         "name": name,
         "origin": name or ALL_STEPS,
         "steps": [step for steps in orders[:PAGE_SIZE] for step in steps],
@@ -43,6 +47,12 @@ def index(context: RequestContext) -> Page:
         "behind_s": queries.pipeline.behind_s(),
     }
     return Page("steps.html", data)
+
+
+def failed_steps(*views: OrderView) -> set[tuple[str, str, int]]:
+    """Return the order ID, name and parcel of the steps that are dead letters. Their status does not show that."""
+    failed = ((view, task) for view in views for task in progress.tasks(view) if progress.has_failed(view, task))
+    return {(decode_id(view.order_id), task.step.name, task.parcel) for view, task in failed}
 
 
 def step_form(name: str, context: RequestContext, order_id: str) -> Page:
@@ -56,7 +66,7 @@ def step_form(name: str, context: RequestContext, order_id: str) -> Page:
     if task is None or not _names_run(context, view, task):
         raise CommandRefused(f"this run of the step has ended, so nothing was changed; reload order {order_id}")
     data = {"order_id": order_id, "task": task, "step_key": progress.step_key(view, task), "origin": values.get("list")}
-    return Page(f"forms/{name}.html", data)
+    return Page(f"forms/{name}.html", {**data, "failed_steps": failed_steps(view)})
 
 
 def complete(context: RequestContext, order_id: str) -> ViewResult:

@@ -46,6 +46,7 @@ from orderwright.domain.process.payments.refunds import refundable_amount, refun
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
+from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status
 from orderwright.entrypoints.web.dashboard.form_parsing import (
@@ -109,6 +110,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "problems": problems,
         "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
         "statuses": order_statuses,
+        "failed_steps": failed_steps(view),
         "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
         "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),
         "cancelled": by_line(as_ordered(view.placed.bundles, view.order.cancelled)),

@@ -9,6 +9,7 @@ from typer.testing import CliRunner
 from orderwright import CustomStep, StepResult
 from orderwright.application.settings.startup_settings import load
 from orderwright.commands import CancelOrder, CompleteStep, RetryStep
+from orderwright.domain.errors import Poison
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
@@ -23,7 +24,13 @@ def undo(order, key):
     return None
 
 
-ERP = CustomStep("erp", before="allocate", run=lambda _order, _key: StepResult.done({"number": "SO-17"}))
+def export(order, _key):
+    if "export-fails" in order.tags:
+        raise Poison("the ERP has no such customer")
+    return StepResult.done({"number": "SO-17"})
+
+
+ERP = CustomStep("erp", before="allocate", run=export)
 ENGRAVING = CustomStep(
     "laser-engraving", before="dispatch", run=lambda _order, _key: StepResult.pending(), undo=undo, timeout=timedelta(1)
 )
@@ -161,3 +168,11 @@ def test_data_and_reported_reasons_are_shown_only_with_personal_data(pipeline, s
         ("refused", None, "call Charles"),
     ]
     assert [note["note"] for note in order["notes"]] == ["call Charles"]
+
+
+def test_a_step_that_is_a_dead_letter_has_the_badge_failed(pipeline, staff):
+    submit(pipeline, "o2", "export-fails")
+    for path in ("/order/o2", "/steps?step=erp", "/skip-step/o2?step=erp"):
+        page = staff.get(path).text
+        assert ('danger">failed<' in page, ">running<" in page) == (True, False), path
+    assert ">failed<" not in staff.get("/order/o1").text
