@@ -12,7 +12,7 @@ def _finalize(value: object) -> object:
     """Render None as "", and control and bidirectional characters as escapes so that they cannot disguise text."""
     if value is None:
         return ""
-    if isinstance(value, str) and not isinstance(value, Markup):
+    if isinstance(value, str) and not (isinstance(value, Markup) or value.isprintable()):
         return _CONTROL_CHARACTERS.sub(lambda match: f"\\u{ord(match[0]):04x}", value)
     return value
 

@@ -31,6 +31,7 @@ def money(minor_units: int, currency: str) -> str:
     return _CODE_BEFORE_DIGIT.sub(" ", locale_formatting.amount(minor_units, currency, _ENGLISH))
 
 
+@lru_cache(maxsize=4_096)
 def day(value: date) -> str:
     """Format a calendar day, such as `Dec 27, 2026`."""
     return format_date(value, "medium", locale=_ENGLISH)

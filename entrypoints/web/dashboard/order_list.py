@@ -3,11 +3,14 @@
 import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta, tzinfo
+from itertools import groupby
 from typing import Any
 
 from werkzeug import Response
 
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.order_search import MAX_MATCHES
+from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import OrderFilter
@@ -17,6 +20,8 @@ from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
+from orderwright.domain.process import OrderView
+from orderwright.domain.streams import order_stream, require_order_id
 from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
@@ -64,7 +69,8 @@ def index(context: RequestContext) -> Page:
     tab = next((title for title, own in TABS.items() if own and own.items() <= params.items()), "All")
     data = {
         "orders": orders,
-        "totals": _reduced_totals(context, [order.summary for order in orders]),
+        "views": _order_views(context, [order.summary for order in orders]),
+        "current_total": current_total,
         "params": params,
         "statuses": order_statuses,
         "tabs": TABS,
@@ -84,11 +90,19 @@ def index(context: RequestContext) -> Page:
     return Page("orders.html", data, 409 if errors else 200)
 
 
-def _reduced_totals(context: RequestContext, orders: list[OrderSummary]) -> dict[str, int]:
-    """Return the totals of the partly cancelled orders. The read model lacks the prices, so this reads their events."""
-    reduced = [order.order_id for order in orders if 0 < order.units_cancelled < order.units]
-    load = context.services.handler.load_order
-    return {order_id: current_total(load(parse_id(order_id)).view) for order_id in reduced}
+def _order_views(context: RequestContext, orders: list[OrderSummary]) -> dict[str, OrderView]:
+    """Load the order streams of the rows that need prices or the shipping service, which the read model lacks."""
+    views = {}
+    streams = {order_stream(parse_id(order.order_id)): NO_STREAM for order in orders if _needs_view(order)}
+    events = context.services.handler.store.read(streams) if streams else ()
+    for order_id, rows in groupby(events, key=lambda row: require_order_id(row.stream)):
+        views[id_encoding.decode_id(order_id)] = view_of(order_id, list(rows))
+    return views
+
+
+def _needs_view(order: OrderSummary) -> bool:
+    may_be_pickup = order.stage == "labelled" and not all("tracking" in parcel for parcel in order.parcel_details)
+    return may_be_pickup or 0 < order.units_cancelled < order.units
 
 
 def export(context: RequestContext) -> Response:

@@ -35,7 +35,7 @@ def payment(order: OrderSummary) -> tuple[str, str]:
     return PAYMENTS[status], TONES.get(status, "gray")
 
 
-def delivery(order: OrderSummary) -> tuple[str, str]:
+def delivery(order: OrderSummary, service: str = "") -> tuple[str, str]:
     """Return the status of the least advanced goods. The steps before the warehouse's work all count as processing."""
     if order.outcome and any(parcel["state"] == "handed_over" for parcel in order.parcel_details):
         return _STAGES["handed_over"]  # cancelled goods that staff accepted as shipped
@@ -48,6 +48,7 @@ def delivery(order: OrderSummary) -> tuple[str, str]:
     if order.fulfillment == "partial" and order.stage not in {"held", "cancelling"}:
         return "partly shipped", "info"
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
-    if order.stage == "labelled" and picking and all(parcel.get("ready_for_pickup") for parcel in picking):
-        return "ready for pickup", "info"
+    is_ready = picking and all(parcel.get("ready_for_pickup") for parcel in picking)
+    if order.stage == "labelled" and (is_ready or service == "pick-up"):
+        return "ready for pickup" if is_ready else "to prepare for pickup", "info"
     return _STAGES.get(order.stage, ("processing", "gray"))

@@ -205,7 +205,7 @@ def price_breakdown(placed: OrderPlaced) -> list[tuple[str, int]]:
 def current_total(view: OrderView) -> int:
     """Return the total without cancelled units, as on the customer's page. A cancelled order keeps its last total."""
     is_partly_cancelled = view.order.cancelled and kept_units(view.placed, view.order.cancelled)
-    if is_partly_cancelled and not view.is_free_replacement():
+    if is_partly_cancelled and view.placed.total.amount:  # a free replacement has prices, but no total
         return totals(view.placed, view.order.cancelled).total
     return view.placed.total.amount
 

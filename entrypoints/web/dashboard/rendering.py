@@ -29,7 +29,7 @@ def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = 
     with suppress(OverflowError):  # a deadline at the end of the year 9999
         when = when.astimezone(zone)
     text = formatting.time(zone, when, seconds=seconds)
-    return Markup('<time datetime="%s">%s</time>') % (when.isoformat(timespec="seconds"), text)
+    return Markup(f'<time datetime="{when.isoformat(timespec="seconds")}">{text}</time>')  # noqa: S704 - only a date
 
 
 def as_json(data: Any) -> str:  # noqa: ANN401 - arbitrary event data

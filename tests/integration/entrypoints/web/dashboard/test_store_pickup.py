@@ -78,3 +78,11 @@ def test_an_order_for_an_unknown_store_is_held(shop):
 def test_a_store_without_the_pickup_service_is_rejected():
     with pytest.raises(Refusal, match="pickup_at"):
         parse_order(json.dumps(ORDER | {"service": "express", "pickup_at": "store"}).encode())
+
+
+@pytest.mark.parametrize("address", [{}, {"ship_to": {"name": "A", "street": "B 1", "city": "C", "country": "DE"}}])
+def test_a_pickup_order_is_to_prepare_and_not_to_ship(shop, database, admin, address):
+    submit(shop, **address)
+    catch_up(database)
+    for path in ("/orders", "/order/o1"):
+        assert ">to prepare for pickup<" in admin.get(path).text
