@@ -60,7 +60,7 @@ _VIEW_PIPELINE = ("pipeline", "View pipeline", "")
 _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.SHOW_ORDER: _VIEW_ORDER,
     ActionName.DISMISS: ("dismiss_form", "Dismiss", "item"),
-    ActionName.SETTLE: ("settle_form", "Settle", "item"),
+    ActionName.SETTLE: ("settle_form", "Record repayment", "item"),
     ActionName.RELEASE_HOLD: ("release_form", "Release", "order"),
     ActionName.CANCEL_ORDER: ("cancel_form", "Cancel order", "order"),
     ActionName.CHANGE_ADDRESS: ("address_form", "Change address", "order"),
@@ -75,7 +75,7 @@ _BUTTONS: Mapping[ActionName, tuple[str, str, str]] = {
     ActionName.REFUND_ALL: _REFUND,
     ActionName.WITHDRAW_REFUND: _VIEW_ORDER,  # the dashboard has no form for it
     ActionName.REVIEW_FAILED_REFUNDS: _VIEW_ORDER,  # that page lists the order's failures
-    ActionName.REPORT_SHIPPED: ("shipped_form", "Report what left", "parcel"),
+    ActionName.REPORT_SHIPPED: ("shipped_form", "Report what shipped", "parcel"),
     ActionName.UNPACK_PARCEL: ("pack_parcel", "Repack or unpack", "parcel"),
     ActionName.SET_PARCEL_DETAILS: ("label_details_form", "Enter parcel details", "parcel"),
     ActionName.RECORD_DELIVERED: _RECORD_OUTCOME,

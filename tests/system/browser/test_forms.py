@@ -102,7 +102,7 @@ def test_money_owed_stays_on_the_home_page_until_settled(shop, user):
     user.wait_for_text("Owed to the customer")
     assert shop.ledger("voids", "GIFT") == [3000]
     user.click_link("Home")
-    user.click_link("Settle", beside="GIFT")
+    user.click_link("Record repayment", beside="GIFT")
     user.fill("card topped up" + Keys.ENTER, "How the customer was paid")
     user.confirm("Record a manual repayment and settle €20.00")
     assert shop.ledger("refunds", "GIFT") == []

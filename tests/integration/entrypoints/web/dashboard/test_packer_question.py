@@ -113,7 +113,7 @@ def test_the_pack_page_asks_about_a_parcel_that_a_swap_replaced(shop, admin, is_
     place(shop, "o1")
     change(shop, c.EditOrder("o1", swap=[c.Swap(line=1, sku="jug"), c.Swap(line=2, sku="jug")]))
     page = admin.confirm(admin.get("/pack/2/o1"), code="4*jug")
-    assert "Parcel 1 is not packed and has not left." in text(page)
+    assert "Parcel 1 is not packed and has not shipped." in text(page)
     admin.confirm(page, action="ship", **dict(choices(page) if is_confirmed else ()))
     assert outcome(shop, "o1") == (True, items)
 
