@@ -50,5 +50,5 @@ def delivery(order: OrderSummary, service: str = "") -> tuple[str, str]:
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     is_ready = picking and all(parcel.get("ready_for_pickup") for parcel in picking)
     if order.stage == "labelled" and (is_ready or service == "pick-up"):
-        return "ready for pickup" if is_ready else "to prepare for pickup", "info"
+        return "ready for pickup" if is_ready else "to prepare", "info"
     return _STAGES.get(order.stage, ("processing", "gray"))

@@ -251,7 +251,7 @@ def test_a_store_pickup_is_prepared_and_collected_and_never_shipped(staff):
         staff.pipeline.run_until_idle(deliver=False)
 
     staff.order("o1", CUP, service="pick-up")
-    check("to prepare for pickup", "Waiting for the store to prepare parcel 1.", "to prepare", "Ready for pickup")
+    check("to prepare", "Waiting for the store to prepare parcel 1.", "to prepare", "Ready for pickup")
     submit("/ready/")
     check("ready for pickup", "Waiting for the customer to collect parcel 1.", "ready for pickup", "Mark collected")
     submit("/collected/")

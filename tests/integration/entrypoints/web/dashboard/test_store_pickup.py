@@ -85,4 +85,4 @@ def test_a_pickup_order_is_to_prepare_and_not_to_ship(shop, database, admin, add
     submit(shop, **address)
     catch_up(database)
     for path in ("/orders", "/order/o1"):
-        assert ">to prepare for pickup<" in admin.get(path).text
+        assert ">to prepare<" in admin.get(path).text
