@@ -60,7 +60,7 @@ lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allo
 ##@ Benchmarks
 
 .PHONY: bench
-bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/reference/benchmarks.md)
+bench: venv-dev ## measure the parts of the engine: workers, stock, submission, read models, latency and idle load
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 .PHONY: bench-check
@@ -68,7 +68,7 @@ bench-check: venv-dev ## check for large performance regressions, in about two m
 	@$(BIN)/python -m benchmarks.check $(ARGS)
 
 .PHONY: bench-peers
-bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ, DBOS and Temporal
+bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ and DBOS, on the same work
 	@$(BIN)/python -m benchmarks.peers $(ARGS)
 
 .PHONY: bench-scale

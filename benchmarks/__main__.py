@@ -22,7 +22,7 @@ from benchmarks.latency import RATE, times_ms
 from benchmarks.machine import describe
 from benchmarks.machine_baselines import commits, copied_per_s, python_per_s
 from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
-from benchmarks.result_tables import PAGE, Figure, rows, text, update_page
+from benchmarks.result_tables import Figure, rows, text
 from benchmarks.submission import submitted_per_s
 
 CEILING_S = 3.0
@@ -135,11 +135,7 @@ def _options() -> argparse.Namespace:
         "ceilings, flow, history, restart, waiting, submission, read models, latency, idle",
     )
     parser.add_argument("--json", action="store_true", help="print JSON instead of a table")
-    parser.add_argument("--markdown", action="store_true", help="also update docs/reference/benchmarks.md")
-    options = parser.parse_args()
-    if options.markdown and options.only:
-        parser.error("--markdown replaces the whole table and cannot be combined with --only")
-    return options
+    return parser.parse_args()
 
 
 def _measure_all(options: argparse.Namespace) -> list[Figure]:
@@ -174,8 +170,6 @@ def main() -> None:
     with fresh_database() as dsn:
         machine = describe(dsn)
     results = rows(_measure_all(options))
-    if options.markdown:
-        PAGE.write_text(update_page(PAGE.read_text(encoding="utf-8"), machine, results), encoding="utf-8")
     if options.json:
         settings = {name: vars(options)[name] for name in ("rounds", "orders", "older", "waiting")}
         report = {"machine": machine, "settings": settings, "figures": [asdict(row) for row in results]}

@@ -5,18 +5,19 @@ best of two interleaved rounds and generous limits. The `--spoil` option verifie
 insert into the preloaded database scan thousands of events.
 
 The ratios compare a large store with an empty one, a backorder with a new order, and an order with a single commit.
-The others come from one short round of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`.
+The others come from one short round of `benchmarks.custom_steps`, `checkout`, `growth` and `reconcile`. The
+deployments of `checkout` store label files, and one further run without them gives their cost.
 """
 
 import argparse
 import signal
 import sys
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 import psycopg
 
-from benchmarks import checkout, deployed, growth
+from benchmarks import checkout, growth
 from benchmarks.backorders import measure_backorders
 from benchmarks.custom_steps import measure_steps
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
@@ -83,14 +84,12 @@ def checkout_ratios() -> list[Ratio]:
 
     Also detect expensive label files.
     """
-    load = checkout.Load(orders=CHECKOUT_ORDERS)
-    loads = load, replace(load, clients=64), replace(load, clients=64, units=CHECKOUT_ORDERS // 10)
-    file, clients, flash = (sum(checkout.measure(item).result.cpu_ms.values()) for item in loads)
-    without_labels = deployed.measure(deployed.Deployment(orders=CHECKOUT_ORDERS, label_bytes=0))
+    cases = checkout.cases(CHECKOUT_ORDERS)
+    no_labels, file, clients, flash = (
+        sum(checkout.measure(cases[name]).result.cpu_ms.values()) for name in ("file-no-labels", "file", "64", "flash")
+    )
     return [
-        Ratio(
-            name="CPU time per order, label files / none", value=file / sum(without_labels.cpu_ms.values()), bound=2.0
-        ),
+        Ratio(name="CPU time per order, label files / none", value=file / no_labels, bound=2.0),
         Ratio(name="CPU time per order, 64 HTTP clients / file", value=clients / file, bound=2.0),
         Ratio(name="CPU time per order, flash sale / 64 HTTP clients", value=flash / clients, bound=1.5),
     ]

@@ -1,31 +1,48 @@
-"""Measure a deployment that receives one order per `POST /orders`, as a shop's checkout sends them.
+"""Measure the throughput, CPU time and memory of a deployment, in interleaved rounds with medians and ranges.
 
-The deployment is that of `benchmarks.deployed` plus `orderwright web --serve api`, with its rate limit raised. Timing
-runs from the first stored order to the last closed order. Each client has one connection and waits for each response.
+The deployment is that of `benchmarks.deployed`. For HTTP clients it also runs `orderwright web --serve api`, with its
+rate limit raised. Each client has one connection, sends one order per `POST /orders` and waits for each response.
 
-- `file`: the same orders through `orderwright submit`. The other rates are given as ratios to this one.
-- `1`, `8`, `64`: that many clients submit as fast as they can.
-- `paced`: 30 orders per second, for the CPU time per order and the time from acceptance to handover.
+The default cases give the throughput table of docs/reference/benchmarks.md:
+
+- `file`: the orders arrive through `orderwright submit`.
+- `1`, `8`, `64`: that many clients submit as fast as they can. One client sends a quarter of the orders.
+- `run-file`, `run-1`, `run-8`, `run-64`: the same with all roles in one process, `orderwright run`.
+- `file-no-labels`, `64-no-labels`: the carrier returns no label files.
+
+`--cases` selects others:
+
+- `backlog`: a file with ten times as many orders.
+- `paced`, `run-paced`: 30 orders per second, for the CPU time per order and the time from acceptance to handover.
 - `flash`: 64 clients order one unit each of a SKU that has a tenth as many. An order counts when it is closed or
   backordered. Its baseline `flash-stocked` has enough units.
 - `overload`: 1,000 clients, which is more than the API admits. Those that get a 503 retry after `Retry-After`.
+- `50ms`, `300ms`: a file, with services that respond after that time. The run includes the seconds in which the
+  workers adapt their concurrency, so a small `--orders` understates the rate.
+- `rate-limit`, `concurrency-limit`: a file, with a payment service that accepts 100 requests per second or 20 at once.
+  It rejects further requests with 429 and `Retry-After: 1`. Its utilization counts from its first to its last request.
+
+With `--compare`, each case also runs on another checkout. Every ratio is computed within a round.
 """
 
 import argparse
 import asyncio
 import re
+import signal
+import sys
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import median
 
 import orjson
 
-from benchmarks.deployed import PROCESSES, Deployment, Pipeline, Result, deploy
-from benchmarks.resource_usage import peak_mb
+from benchmarks.deployed import ONE_PROCESS, PROCESSES, Deployment, Pipeline, Result, deploy
+from benchmarks.flow import fresh_database
+from benchmarks.machine import describe
+from benchmarks.result_tables import median_and_range, ratios
 from tests.kit.waiting import await_that
 
 PACED_PER_S = 30
@@ -36,13 +53,28 @@ HANDOVER_MS = """
     FROM events p
     JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'HandedOver'
     WHERE p.type = 'OrderPlaced'"""
+DEFAULT_CASES = ("file-no-labels", "file", "run-file", "1", "run-1", "8", "run-8", "64-no-labels", "64", "run-64")
+BASELINES = {
+    "file": "file-no-labels",
+    "64": "64-no-labels",
+    "backlog": "file",
+    "flash": "flash-stocked",
+    "overload": "64",
+    "50ms": "file",
+    "300ms": "file",
+    **{f"run-{name}": name for name in ("file", "1", "8", "64", "paced")},
+}
+OTHER = ", other checkout"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Load:
-    """How orders arrive. Without `clients`, they come as one file. `units` replaces their lines with one flash SKU."""
+@dataclass(frozen=True, slots=True)
+class Case:
+    """A deployment and how its orders arrive.
 
-    orders: int
+    Without `clients`, the orders come as one file. `units` replaces their lines with one SKU that has this much stock.
+    """
+
+    deployment: Deployment
     clients: int = 0
     per_s: float = float("inf")
     units: int | None = None
@@ -50,55 +82,92 @@ class Load:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
+    """The figures of one run. `response_ms` has the response times for each HTTP status."""
+
     result: Result
     response_ms: dict[int, list[float]]
     handover_ms: float
-    web_mb: float
-
-    def own_cpu_ms(self) -> float:
-        """Return the CPU time per order of Orderwright's processes, without PostgreSQL and the simulator."""
-        return sum(ms for role, ms in self.result.cpu_ms.items() if role not in {"postgres", "simulator"})
 
 
-def measure(load: Load, deployment: Deployment | None = None, web_options: Sequence[str] = ()) -> Figures:
+def cases(orders: int) -> dict[str, Case]:
+    """Return all cases by name."""
+    full = Deployment(orders=orders)
+    quarter = Deployment(orders=orders // 4)
+    no_labels = replace(full, label_bytes=0)
+    separate = {
+        "file": Case(full),
+        "1": Case(quarter, clients=1),
+        "8": Case(full, clients=8),
+        "64": Case(full, clients=64),
+        "paced": Case(quarter, clients=8, per_s=PACED_PER_S),
+    }
+    return {
+        **separate,
+        **{f"run-{name}": _with(case, processes=ONE_PROCESS) for name, case in separate.items()},
+        "file-no-labels": Case(no_labels),
+        "64-no-labels": Case(no_labels, clients=64),
+        "backlog": Case(Deployment(orders=10 * orders)),
+        "flash-stocked": Case(full, clients=64, units=orders),
+        "flash": Case(full, clients=64, units=orders // 10),
+        "overload": Case(full, clients=1000),
+        "50ms": Case(replace(full, latency_ms=50)),
+        "300ms": Case(replace(full, latency_ms=300)),
+        "rate-limit": Case(replace(quarter, latency_ms=50, payment_capacity={"per_s": 100})),
+        "concurrency-limit": Case(replace(quarter, latency_ms=200, payment_capacity={"concurrent": 20})),
+    }
+
+
+def measure(case: Case, web_options: Sequence[str] = ()) -> Figures:
     """Process the orders on a new database. Fail unless each is captured once or, past the stock, backordered."""
-    base = deployment or Deployment(orders=load.orders)
-    environment = {"ORDERWRIGHT_API_RATE_LIMIT": "1000000", **base.environment}
-    base = replace(base, orders=load.orders, environment=environment, processes=(*PROCESSES, (*WEB, *web_options)))
-    with deploy(base) as pipeline, _requests(pipeline, load) as (port, requests):
-        times: dict[int, list[float]] = defaultdict(list)
-        submit = (lambda: asyncio.run(_send_all(port, requests, load, times))) if load.clients else None
-        result = pipeline.process_orders(submit, backordered=max(0, load.orders - (load.units or load.orders)))
-        web_mb = sum(map(peak_mb, pipeline.pids("web")))
-        return Figures(result=result, response_ms=times, handover_ms=pipeline.row(HANDOVER_MS)[0], web_mb=web_mb)
+    deployment = replace(case.deployment, environment={"ORDERWRIGHT_API_RATE_LIMIT": "1000000"})
+    if case.clients and deployment.processes != ONE_PROCESS:
+        deployment = replace(deployment, processes=(*PROCESSES, (*WEB, *web_options)))
+    times: dict[int, list[float]] = defaultdict(list)
+    with deploy(deployment) as pipeline:
+        if case.clients:
+            requests = _requests(pipeline, case)
+            port = _api_port(pipeline)
+            backordered = deployment.orders - (case.units or deployment.orders)
+            result = pipeline.process_orders(
+                lambda: asyncio.run(_send_all(port, requests, case, times)), backordered=backordered
+            )
+        else:
+            result = pipeline.process_orders()
+        return Figures(result=result, response_ms=times, handover_ms=pipeline.row(HANDOVER_MS)[0])
 
 
-@contextmanager
-def _requests(pipeline: Pipeline, load: Load) -> Iterator[tuple[int, list[bytes]]]:
-    directory = pipeline.simulator.folder
+def _with(case: Case, **changes: object) -> Case:
+    return replace(case, deployment=replace(case.deployment, **changes))
+
+
+def _requests(pipeline: Pipeline, case: Case) -> list[bytes]:
     output = pipeline.cli("tokens", "create", "checkout", "--scope", "submit")
     [token] = re.findall(r"ow_[0-9a-f]{64}", output)
-    bodies = (directory / "orders.jsonl").read_bytes().splitlines()
-    if load.units is not None:
-        pipeline.cli("stock", "receive", "MAIN", FLASH_SKU, str(load.units), "--delivery", "flash")
+    bodies = (pipeline.simulator.folder / "orders.jsonl").read_bytes().splitlines()
+    if case.units is not None:
+        pipeline.cli("stock", "receive", "MAIN", FLASH_SKU, str(case.units), "--delivery", "flash")
         line = {"lines": [{"sku": FLASH_SKU, "quantity": 1, "amount": 2500}], "shipping": 0, "total": 2500}
         bodies = [orjson.dumps(orjson.loads(body) | line) for body in bodies]
     head = (
         f"POST /api/v1/orders HTTP/1.1\r\nHost: shop\r\nAuthorization: Bearer {token}\r\nContent-Type: application/json"
     )
-    await_that((directory / "web.port").exists, within_s=60)
-    port = int((directory / "web.port").read_text(encoding="ascii"))
-    yield port, [f"{head}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body for body in bodies]
+    return [f"{head}\r\nContent-Length: {len(body)}\r\n\r\n".encode() + body for body in bodies]
 
 
-async def _send_all(port: int, requests: Sequence[bytes], load: Load, times: dict[int, list[float]]) -> None:
+def _api_port(pipeline: Pipeline) -> int:
+    port_file = pipeline.simulator.folder / "web.port"
+    await_that(port_file.exists, within_s=60)
+    return int(port_file.read_text(encoding="ascii"))
+
+
+async def _send_all(port: int, requests: Sequence[bytes], case: Case, times: dict[int, list[float]]) -> None:
     """Send every request once. The clients are minimal, because they share the cores with the deployment."""
     pending, started = enumerate(requests), time.monotonic()
 
     async def client() -> None:
         connection = None
         for number, request in pending:
-            if (wait_s := started + number / load.per_s - time.monotonic()) > 0:
+            if (wait_s := started + number / case.per_s - time.monotonic()) > 0:
                 await asyncio.sleep(wait_s)
             while True:
                 sent, connection = time.monotonic(), connection or await asyncio.open_connection("127.0.0.1", port)
@@ -113,7 +182,7 @@ async def _send_all(port: int, requests: Sequence[bytes], load: Load, times: dic
         if connection:
             connection[1].close()
 
-    await asyncio.gather(*(client() for _ in range(load.clients)))
+    await asyncio.gather(*(client() for _ in range(case.clients)))
 
 
 async def _exchange(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, request: bytes) -> tuple[int, int]:
@@ -129,52 +198,79 @@ async def _exchange(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, 
     return status, int(headers[b"retry-after"]) if status == 503 else 0
 
 
-def _loads(orders: int) -> dict[str, Load]:
+def _describe(case: Case, figures: Figures) -> str:
+    result = figures.result
+    parts = [f"{result.orders_per_s:5.0f} orders/s"]
+    for status, times in sorted(figures.response_ms.items()):
+        parts.append(f"{len(times)} x {status or 'closed'} in {median(times):.1f} ms")
+    if capacity := case.deployment.payment_capacity:
+        per_s = capacity.get("per_s") or capacity["concurrent"] * 1000 / case.deployment.latency_ms
+        parts.append(f"{result.payment_calls_per_s / per_s:.0%} of capacity")
+        parts.append(f"{result.rejected_share:.1%} of calls rejected")
+        parts.append(f"{result.breaker_openings} breaker openings")
+    parts.append("CPU ms per order: " + ", ".join(f"{role} {ms:.2f}" for role, ms in result.cpu_ms.items()))
+    parts.append("peak MB: " + ", ".join(f"{role} {mb:.0f}" for role, mb in result.peak_mb.items()))
+    parts.append(f"{result.wal_bytes / 1000:.1f} kB WAL per order")
+    return "; ".join(parts)
+
+
+def _columns(runs: Sequence[Figures]) -> dict[str, list[float]]:
+    """Return the values of all rounds for each column of the summary."""
     return {
-        "file": Load(orders=orders),
-        "1": Load(orders=orders // 4, clients=1),
-        "8": Load(orders=orders, clients=8),
-        "64": Load(orders=orders, clients=64),
-        "paced": Load(orders=15 * PACED_PER_S, clients=8, per_s=PACED_PER_S),
-        "flash-stocked": Load(orders=orders, clients=64, units=orders),
-        "flash": Load(orders=orders, clients=64, units=orders // 10),
-        "overload": Load(orders=orders, clients=1000),
+        "orders/s": [run.result.orders_per_s for run in runs],
+        "own CPU ms": [run.result.own_cpu_ms for run in runs],
+        "PostgreSQL CPU ms": [run.result.cpu_ms["postgres"] for run in runs],
+        "largest peak MB": [max(run.result.peak_mb.values()) for run in runs],
+        "response ms": [median(run.response_ms[201]) for run in runs if run.response_ms],
+        "handover ms": [run.handover_ms for run in runs],
+        "total MB (PSS)": [run.result.total_mb for run in runs],
+        "connections": [run.result.connections for run in runs],
     }
 
 
-def _describe(figures: Figures) -> str:
-    responses = ", ".join(
-        f"{len(times)} x {status or 'closed'} in {median(times):.1f} ms"
-        for status, times in sorted(figures.response_ms.items())
-    )
-    cpu = ", ".join(f"{role} {ms:.2f}" for role, ms in figures.result.cpu_ms.items())
-    return (
-        f"{figures.result.orders_per_s:5.0f} orders/s; {responses or 'no requests'}; handover after "
-        f"{figures.handover_ms:.0f} ms; API {figures.web_mb:.0f} MB; CPU ms per order: own {figures.own_cpu_ms():.2f} ({cpu})"
-    )
+def _print_summary(results: Mapping[str, Sequence[Figures]]) -> None:
+    table = {name: _columns(runs) for name, runs in results.items()}
+    print()
+    _print_row("median (range)", _columns([]))
+    for name, columns in table.items():
+        _print_row(name, map(median_and_range, columns.values()))
+    for name, columns in table.items():
+        for baseline in (BASELINES.get(name), name + OTHER):
+            if baseline in table:
+                pairs = zip(columns.values(), table[baseline].values(), strict=True)
+                _print_row(f"{name} / {baseline}", (median_and_range(ratios(*pair)) for pair in pairs))
+
+
+def _print_row(name: str, cells: Iterable[str]) -> None:
+    print(f"{name:34}" + "".join(f"{cell:>24}" for cell in cells))
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.checkout", description=__doc__)
-    parser.add_argument("--orders", type=int, default=4000, help="orders per case; a quarter for one client")
-    parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--cases", nargs="+", choices=list(_loads(0)), default=list(_loads(0)))
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # run cleanup, which stops the servers
+    parser = argparse.ArgumentParser(
+        prog="python -m benchmarks.checkout", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("--orders", type=int, default=1200, help="orders per case; a quarter in the slow cases")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--cases", nargs="+", choices=list(cases(0)), default=DEFAULT_CASES, metavar="CASE")
     parser.add_argument("--web-workers", type=int, help="processes of the API")
     parser.add_argument("--compare", type=Path, metavar="EXECUTABLE", help="another checkout's `orderwright` command")
     options = parser.parse_args()
-    checkouts = {"this": (Deployment(orders=0), ("--workers", str(options.web_workers)) if options.web_workers else ())}
-    if options.compare:
-        checkouts["other"] = Deployment(orders=0, executable=options.compare.absolute()), ()
-    rates: dict[tuple[str, str], list[float]] = defaultdict(list)
-    for name in options.cases * options.rounds:
-        for checkout, arguments in checkouts.items():
-            figures = measure(_loads(options.orders)[name], *arguments)
-            rates[name, checkout].append(figures.result.orders_per_s)
-            print(f"{name:14}{checkout:6}{_describe(figures)}", flush=True)
-    print(f"\n{'median':20}{'orders/s':>10}{'to file':>10}")
-    for (name, checkout), values in rates.items():
-        ratios = [rate / file for rate, file in zip(values, rates.get(("file", checkout), ()), strict=False)]
-        print(f"{name:14}{checkout:6}{median(values):10.0f}" + (f"{median(ratios):10.2f}" if ratios else ""))
+    web_options = ("--workers", str(options.web_workers)) if options.web_workers else ()
+    selected: dict[str, Case] = {}
+    for name in options.cases:
+        selected[name] = cases(options.orders)[name]
+        if options.compare:
+            selected[name + OTHER] = _with(selected[name], executable=options.compare.absolute())
+    with fresh_database() as dsn:
+        print(*describe(dsn), sep="\n")
+    results: dict[str, list[Figures]] = defaultdict(list)
+    for _ in range(options.rounds):
+        for name, case in selected.items():
+            figures = measure(case, web_options)
+            results[name].append(figures)
+            print(f"{name:34}{_describe(case, figures)}", flush=True)
+    _print_summary(results)
 
 
 if __name__ == "__main__":

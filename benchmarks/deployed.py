@@ -1,15 +1,11 @@
-"""Measure the throughput of a deployment with default settings, from the first submission to the last closed order.
+"""Run a deployment with default settings for `benchmarks.checkout` and `benchmarks.peers`, and measure its orders.
 
-Two workers, a relay and a projector run as separate processes, with a durable PostgreSQL server and the HTTP simulator.
-`orderwright submit` sends the Northwind sample orders, repeated under new IDs. All their lines are in stock. The
-carrier returns a label file of `LABEL_BYTES` for each order.
-
-In the cases `rate-limit` and `concurrency-limit`, the payment service accepts 100 requests per second or 20 at once. It
-rejects further requests with 429 and `Retry-After: 1`. The service's utilization is measured from its first to its last
-request.
+By default, two workers, a relay and a projector run as separate processes, with a durable PostgreSQL server and the
+HTTP simulator. The orders are the Northwind sample orders, repeated under new IDs. All their lines are in stock. The
+carrier returns a label file of `LABEL_BYTES` for each order. Timing runs from the first stored order to the last closed
+order.
 """
 
-import argparse
 import os
 import subprocess
 import sys
@@ -18,23 +14,23 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from itertools import cycle, islice
 from pathlib import Path
-from statistics import median
 from typing import Any, LiteralString
 
 import orjson
 import psycopg
 
 from benchmarks.flow import LABEL_BYTES
-from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
+from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of, pss_mb
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.faults.signals import children_of
 from tests.kit.servers.simulator import Simulator
 
 PROCESSES = (("worker",), ("worker",), ("relay",), ("projector",))
+ONE_PROCESS = (("run", "--port", "0", "--port-file", "web.port"),)
 TIMEOUT_S = 900.0
 CLOSED_ORDERS = """
     SELECT count(*) FILTER (WHERE type = 'OrderClosed'), extract(epoch FROM
@@ -44,6 +40,7 @@ UNTIL_LAST_EVENT = """
     SELECT extract(epoch FROM max(recorded_at) - min(recorded_at) FILTER (WHERE type = 'OrderPlaced'))::float FROM events"""
 # A backorder's next check is an hour away.
 IS_IDLE = "SELECT NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead' AND due_at < now() + interval '30 minutes')"
+CONNECTIONS = "SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()"
 PAYMENT_CALLS = """
     SELECT count(*), count(fault), (max(at) - min(at)) / 1000.0 FROM calls
     WHERE operation IN ('authorize', 'capture')"""
@@ -57,7 +54,6 @@ class Deployment:
     - `payment_capacity`: the limits of the payment service, `per_s` and `concurrent`.
     - `executable`: the `orderwright` command to measure. The simulator always comes from this checkout.
     - `environment`: additional environment variables for all commands.
-    - `setup`: the arguments of commands to run before the processes start.
     - `processes`: the arguments of each long-running process.
     """
 
@@ -67,27 +63,32 @@ class Deployment:
     payment_capacity: Mapping[str, int] = field(default_factory=dict)
     executable: Path = Path(sys.executable).with_name("orderwright")  # noqa: RUF009 - immutable
     environment: Mapping[str, str] = field(default_factory=dict)
-    setup: Sequence[Sequence[str]] = ()
     processes: Sequence[Sequence[str]] = PROCESSES
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
-    """The figures of one measurement. `cpu_ms` and `wal_bytes` are per order; `worker_mb` is peak memory."""
+    """The figures of one measurement.
+
+    - `cpu_ms`: the CPU time per order of each role, of PostgreSQL and of the simulator.
+    - `peak_mb`: the peak memory (RSS) of each role's largest process.
+    - `total_mb`, `connections`: the memory (PSS) and PostgreSQL connections of all roles after the last order.
+    """
 
     orders_per_s: float
     cpu_ms: Mapping[str, float]
     wal_bytes: float
-    worker_mb: float
+    peak_mb: Mapping[str, float]
+    total_mb: float
+    connections: int
     payment_calls_per_s: float
     rejected_share: float
     breaker_openings: int
 
-
-def measure(deployment: Deployment) -> Result:
-    """Process the orders on a new database. Fail unless every order is captured once and closed."""
-    with deploy(deployment) as pipeline:
-        return pipeline.process_orders()
+    @property
+    def own_cpu_ms(self) -> float:
+        """The CPU time per order of Orderwright's processes, without PostgreSQL and the simulator."""
+        return sum(ms for role, ms in self.cpu_ms.items() if role not in {"postgres", "simulator"})
 
 
 @contextmanager
@@ -123,10 +124,8 @@ class Pipeline:
         _write_input_files(self._directory, deployment.orders)
         self.cli("migrate", "up")
         self.cli("stock", "receive", "--file", "stock.csv", "--delivery", "benchmark")
-        for arguments in deployment.setup:
-            self.cli(*arguments)
         self._processes = [(arguments[0], self._start(arguments, stack)) for arguments in deployment.processes]
-        workers = sum(role == "worker" for role, _ in self._processes)
+        workers = sum(role in {"worker", "run"} for role, _ in self._processes)
         self._wait_until("SELECT count(*) >= %s FROM holders WHERE starts_with(name, 'worker')", workers)
 
     def cli(self, *arguments: str) -> str:
@@ -145,7 +144,10 @@ class Pipeline:
         ]
 
     def process_orders(self, submit: Callable[[], object] | None = None, *, backordered: int = 0) -> Result:
-        """Submit the orders and wait until all are closed or `backordered`. `submit` replaces the order file."""
+        """Submit the orders and wait until all are closed or `backordered`. `submit` replaces the order file.
+
+        Fail unless each closed order was captured once and has its label file.
+        """
         orders = self._deployment.orders
         pids = defaultdict(list, postgres=[postmaster_of(self.dsn)], simulator=[self.simulator.pid])
         for role, process in self._processes:
@@ -170,11 +172,14 @@ class Pipeline:
         (labels,) = self.row("SELECT count(*) FROM label_documents WHERE length(ciphertext) >= %s", label_bytes)
         assert labels == (shipped if label_bytes else 0), f"{labels} label files are stored for {shipped} orders"
         ((calls, rejected, calling_s),) = self.simulator.rows(PAYMENT_CALLS)
+        roles = dict.fromkeys(role for role, _ in self._processes)
         return Result(
             orders_per_s=orders / elapsed_s,
             cpu_ms={role: seconds / orders * 1000 for role, seconds in used.items()},
             wal_bytes=wal_bytes / orders,
-            worker_mb=max(map(peak_mb, pids["worker"] + pids["run"])),
+            peak_mb={role: max(map(peak_mb, self.pids(role))) for role in roles},
+            total_mb=sum(pss_mb(pid) for role in roles for pid in self.pids(role)),
+            connections=self.row(CONNECTIONS)[0],
             payment_calls_per_s=(calls - rejected) / calling_s,
             rejected_share=rejected / calls,
             breaker_openings=self.row("SELECT count(*) FROM breaker_transitions WHERE after = 'open'")[0],
@@ -206,57 +211,3 @@ def _write_input_files(directory: Path, count: int) -> None:
     (directory / "orders.jsonl").write_bytes(b"".join(orjson.dumps(order) + b"\n" for order in orders))
     stock = "".join(f"MAIN,{sku},{2 * units}\n" for sku, units in northwind.demand(orders).items())
     (directory / "stock.csv").write_text(f"warehouse,sku,quantity\n{stock}", encoding="utf-8")
-
-
-def _cases(orders: int) -> dict[str, Deployment]:
-    return {
-        **{f"{latency}ms": Deployment(orders=orders, latency_ms=latency) for latency in (0, 50, 300)},
-        "rate-limit": Deployment(orders=orders // 4, latency_ms=50, payment_capacity={"per_s": 100}),
-        "concurrency-limit": Deployment(orders=orders // 4, latency_ms=200, payment_capacity={"concurrent": 20}),
-    }
-
-
-def _describe(deployment: Deployment, result: Result) -> str:
-    rate = f"{result.orders_per_s:5.0f} orders/s"
-    if capacity := deployment.payment_capacity:
-        per_s = capacity.get("per_s") or capacity["concurrent"] * 1000 / deployment.latency_ms
-        return (
-            f"{rate}, {result.payment_calls_per_s / per_s:.0%} of capacity, {result.rejected_share:.1%} of calls "
-            f"rejected, {result.breaker_openings} breaker openings"
-        )
-    cpu = ", ".join(f"{role} {ms:.2f}" for role, ms in result.cpu_ms.items())
-    return (
-        f"{rate}, {result.worker_mb:.0f} MB per worker; per order: {result.wal_bytes / 1000:.1f} kB WAL, CPU ms {cpu}"
-    )
-
-
-def _median_ratio(rates: Sequence[float], baselines: Sequence[float]) -> float:
-    return median(rate / baseline for rate, baseline in zip(rates, baselines, strict=True))
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.deployed", description=__doc__)
-    parser.add_argument("--orders", type=int, default=8000, help="orders per case; a quarter for a limited service")
-    parser.add_argument("--rounds", type=int, default=1)
-    parser.add_argument("--cases", nargs="+", choices=list(_cases(0)), default=list(_cases(0)))
-    parser.add_argument("--compare", type=Path, metavar="EXECUTABLE", help="another checkout's `orderwright` command")
-    options = parser.parse_args()
-    rates: dict[tuple[str, str], list[float]] = defaultdict(list)
-    for name in options.cases * options.rounds:
-        deployments = {"this": _cases(options.orders)[name]}
-        if options.compare:
-            deployments["other"] = replace(deployments["this"], executable=options.compare.absolute())
-        for checkout, deployment in deployments.items():
-            result = measure(deployment)
-            rates[name, checkout].append(result.orders_per_s)
-            sys.stdout.write(f"{name:18}{checkout:6}{_describe(deployment, result)}\n")
-            sys.stdout.flush()
-    sys.stdout.write(f"\n{'median':18}{'orders/s':>10}{'to 0 ms':>10}{'to other':>10}\n")
-    for name in options.cases:
-        own, baselines = rates[name, "this"], (rates["0ms", "this"], rates[name, "other"])
-        ratios = "".join(f"{_median_ratio(own, base):10.2f}" if base else f"{'-':>10}" for base in baselines)
-        sys.stdout.write(f"{name:18}{median(own):10.0f}{ratios}\n")
-
-
-if __name__ == "__main__":
-    main()

@@ -1,15 +1,8 @@
-"""Aggregate benchmark rounds and format them for the terminal or for `docs/reference/benchmarks.md`."""
+"""Aggregate benchmark rounds and format them for the terminal."""
 
-import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from statistics import median
-
-PAGE = Path(__file__).parent.parent / "docs/reference/benchmarks.md"
-RESULTS_SECTION = re.compile(r"(?<=<!-- figures -->\n).*(?=<!-- end of the figures -->)", re.DOTALL)
-# The page omits these diagnostic rows. Its figures for a whole deployment come from `benchmarks.deployed`.
-NOT_ON_PAGE = re.compile(r"^(ceiling|idle|orders with|time to first|read models)|2 workers")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,18 +57,19 @@ def text(results: Sequence[Row]) -> str:
     return "".join(f"{line.rstrip()}\n" for line in lines)
 
 
-def update_page(page: str, machine: Sequence[str], results: Sequence[Row]) -> str:
-    """Return the page with its results table replaced."""
-    lines = ["```text", *machine, "```", "", "| Measurement | Result | CPU time per order |", "|---|--:|--:|"]
-    lines += [f"| {row.name} | {_result(row)} | {row.cost} |" for row in results if not NOT_ON_PAGE.search(row.name)]
-    new, count = RESULTS_SECTION.subn(lambda _: "\n" + "\n".join(lines) + "\n\n", page)
-    assert count == 1, "the page lacks the <!-- figures --> and <!-- end of the figures --> markers"
-    return new
+def median_and_range(values: Sequence[float]) -> str:
+    """Format the values of several rounds, as in `200 (100 - 900)`. A single round has no range."""
+    if not values:
+        return "-"
+    middle = _format_number(median(values))
+    if len(values) == 1:
+        return middle
+    return f"{middle} ({_format_number(min(values))} - {_format_number(max(values))})"
 
 
-def _result(row: Row) -> str:
-    result = f"{_format_number(row.value)} {row.unit}"
-    return f"{result} (median; range {row.spread})" if row.spread else result
+def ratios(values: Sequence[float], baselines: Sequence[float]) -> list[float]:
+    """Divide each round's value by the baseline of the same round, because the machine's speed varies."""
+    return [value / baseline for value, baseline in zip(values, baselines, strict=False) if baseline]
 
 
 def _row(figures: Sequence[Figure]) -> Row:

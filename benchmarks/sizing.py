@@ -1,7 +1,8 @@
 """Measure the database resources used per order, for planning disk space, vacuum and connections.
 
-One process of each type takes single-line orders from acceptance to close, with in-process gateways. PostgreSQL uses
-its default settings, so checkpoints occur occasionally and the WAL includes full-page images.
+One process of each type takes single-line orders from acceptance to close, with the HTTP simulator, whose carrier
+returns a label file for each. PostgreSQL uses its default settings, so checkpoints occur occasionally and the WAL
+includes full-page images.
 
 Every step deletes a row from `step_runs`, so vacuum matters most there. Autovacuum is disabled for that table until all
 orders are closed, and then runs with the table's own settings.
@@ -20,7 +21,7 @@ from typing import Any
 import psycopg
 from psycopg.conninfo import make_conninfo
 
-from benchmarks.flow import SKUS, Case, _accept, _order_id, _worker, fresh_database
+from benchmarks.flow import SKUS, Case, _accept, _order_id, _simulator, _worker, fresh_database
 from benchmarks.machine import describe
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
@@ -63,6 +64,8 @@ def main() -> None:
         before = _number(connection, WAL)
         peak_connections = _process_orders(dsn, connection, orders)
         wal = _number(connection, WAL) - before
+        labels = _number(connection, "SELECT count(*) FROM label_documents")
+        assert labels == orders, f"{labels:.0f} label files are stored for {orders} orders"
         events = _number(connection, "SELECT count(*) FROM events") - SKUS
         out(f"orders {orders}, events per order {events / orders:.1f}, WAL per order {wal / orders:,.0f} bytes\n\n")
         _print_sizes(connection, orders)
@@ -79,8 +82,9 @@ def _process_orders(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], o
     with ExitStack() as stack:
         runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
         _accept(runtime.storage.store(), orders)
-        case = Case(name="", orders=orders)
-        stack.enter_context(_worker(make_conninfo(dsn, application_name="worker"), "", case))
+        case = Case(name="", orders=orders, threads=16)
+        gateway = stack.enter_context(_simulator(0))
+        stack.enter_context(_worker(make_conninfo(dsn, application_name="worker"), gateway, case))
         processes = [stack.enter_context(_role(dsn, name)) for name in ROLES]
         runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in range(orders))
         peak_connections = Counter[str]()
@@ -113,7 +117,10 @@ def _print_sizes(connection: psycopg.Connection[tuple[Any, ...]], orders: int) -
     for table, index, size in sizes:
         if size > SIZE_THRESHOLD_BYTES:
             out(f"{'  ' + index if index else table:40}{size / orders:>10,.0f} bytes per order\n")
-    out(f"{'all':40}{sum(size for _, _, size in sizes) / orders:>10,.0f} bytes per order\n\n")
+    total = sum(size for _, _, size in sizes) / orders
+    labels = sum(size for table, _, size in sizes if table == "label_documents") / orders
+    out(f"{'all':40}{total:>10,.0f} bytes per order\n")
+    out(f"{total / 1000:.1f} GB per million orders, including {labels / 1000:.1f} GB of label files\n\n")
 
 
 def _print_vacuum(connection: psycopg.Connection[tuple[Any, ...]]) -> None:

@@ -1,9 +1,17 @@
-"""Compare Orderwright's throughput and CPU time with a Celery chain on RabbitMQ, and DBOS and Temporal workflows.
+"""Compare Orderwright's throughput and CPU time with Celery on RabbitMQ and with DBOS, on the same work.
 
-Client threads submit the same orders to each running system, one order per call. Timing runs from the first stored
-order to the last closed order. Each system has two workers and the same PostgreSQL settings. Orderwright runs with
-default settings and calls the HTTP simulator; `job.py` lists the work that the other systems skip. Temporal
-runs on its development server, which stores in SQLite. It is skipped unless the program `temporal` is on PATH.
+Client threads submit the same orders to each running system through its Python library, one order per call. Timing runs
+from the first stored order to the last closed order. Each system has two workers and the same PostgreSQL settings.
+Orderwright has default settings, and also runs as the single process `orderwright run`. The rounds are interleaved.
+
+Every system calls the HTTP simulator and stores the label files. After each run, the benchmark checks the stored files,
+and compares the key and body of every request with Orderwright's. `job.py` lists the work that the peers omit.
+
+A run begins and ends with seconds in which few steps can run. So that these take a similar share of every run,
+Orderwright gets more orders than the slower peers. `--orders` gives every system the same number.
+
+By default, each peer runs in its fastest configuration. `--peers` selects others, and Temporal, whose development
+server stores in SQLite and does not show what a production cluster carries.
 """
 
 import argparse
@@ -14,38 +22,53 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass
+from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import dataclass, replace
 from pathlib import Path
-from statistics import median
 from urllib.parse import quote
+from uuid import uuid4
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from benchmarks.deployed import CLOSED_ORDERS, Deployment, deploy
-from benchmarks.flow import fresh_database
+from benchmarks.deployed import CLOSED_ORDERS, ONE_PROCESS, PROCESSES, Deployment, deploy
+from benchmarks.flow import LABEL_BYTES, fresh_database
 from benchmarks.machine import describe
 from benchmarks.peers import temporal_server
 from benchmarks.peers.environment import PACKAGES, ROOT, peer_python
 from benchmarks.peers.job import SCHEMA, SKUS, make_order, submit_all
 from benchmarks.resource_usage import CpuMeter, postmaster_of
+from benchmarks.result_tables import median_and_range, ratios
 from orderwright import OrderProducer
+from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.kit.faults.rabbitmq import pid_of
 from tests.kit.servers.rabbitmq import RabbitNode, find_server_script
+from tests.kit.servers.simulator import Simulator
 
-ORDERWRIGHT = "Orderwright"
+ORDERWRIGHT = {"orderwright": PROCESSES, "orderwright run": ONE_PROCESS}
 WORKERS = 2
 TIMEOUT_S = 900.0
-STOP_TIMEOUT_S = 10.0
-LATENCIES_MS = (0, 300)
-SYSTEMS = ("celery", "dbos", "temporal")
-CELERY, DBOS, TEMPORAL = (f"benchmarks.peers.with_{system}" for system in SYSTEMS)
+CALLS_PER_ORDER = 7
+EVENTS_PER_ORDER = 17
+CELERY, DBOS, TEMPORAL = (f"benchmarks.peers.with_{system}" for system in ("celery", "dbos", "temporal"))
 CELERY_WORKER = (
     f"celery -A {CELERY} worker --loglevel ERROR --without-gossip --without-mingle --without-heartbeat "
     "--concurrency {concurrency}"
 )
+CALLS = "SELECT c.operation, c.subject, r.body_hash FROM calls c LEFT JOIN requests r ON r.key = c.subject"
+Call = tuple[str, str, str | None]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Case:
+    """The client threads, the latency of the services, and the orders for each peer and for Orderwright."""
+
+    clients: int
+    latency_ms: int
+    peer_orders: int
+    our_orders: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,44 +78,103 @@ class Peer:
     `concurrency` gives the tasks per worker for each latency. It is high enough that the CPU limits the throughput.
     """
 
-    name: str
     work: str
     send: str
     concurrency: Mapping[int, int]
 
-    @property
-    def system(self) -> str:
-        return self.name.partition(",")[0].lower()
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A peer's own server: the environment variable that takes its address, the address and its process ID."""
+
+    variable: str
+    address: str
+    pid: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Result:
     """The result of one run. `cpu_ms` is per order, for all processes except the client and the simulator."""
 
+    orders: int
     per_s: float
     cpu_ms: float
+    calls: Sequence[Call]
 
 
-PEERS = (
-    Peer("Celery, gevent", f"{CELERY_WORKER} --pool gevent", CELERY, {0: 32, 300: 200}),
-    Peer("Celery, prefork", f"{CELERY_WORKER} --prefetch-multiplier 64", CELERY, {0: 8}),
-    Peer("DBOS, transactions", f"{DBOS} work", f"{DBOS} with_transactions", {0: 16, 300: 200}),
-    Peer("DBOS, steps only", f"{DBOS} work", f"{DBOS} with_steps", {0: 16, 300: 200}),
-    Peer("Temporal, activities", f"{TEMPORAL} work", f"{TEMPORAL} with_activities", {0: 100, 300: 200}),
-    Peer("Temporal, local activities", f"{TEMPORAL} work", f"{TEMPORAL} with_local_activities", {0: 100, 300: 200}),
-)
+CASES = {
+    "8-clients": Case(clients=8, latency_ms=0, peer_orders=400, our_orders=1500),
+    "8-clients-300ms": Case(clients=8, latency_ms=300, peer_orders=600, our_orders=2400),
+    "1-client": Case(clients=1, latency_ms=0, peer_orders=300, our_orders=500),
+}
+PEERS = {
+    "celery-gevent": Peer(f"{CELERY_WORKER} --pool gevent", CELERY, {0: 32, 300: 200}),
+    "celery-prefork": Peer(CELERY_WORKER, CELERY, {0: 4}),
+    "dbos-steps": Peer(f"{DBOS} work", f"{DBOS} with_steps", {0: 32, 300: 100}),
+    "dbos-transactions": Peer(f"{DBOS} work", f"{DBOS} with_transactions", {0: 32, 300: 100}),
+    "temporal-activities": Peer(f"{TEMPORAL} work", f"{TEMPORAL} with_activities", {0: 100, 300: 200}),
+    "temporal-local": Peer(f"{TEMPORAL} work", f"{TEMPORAL} with_local_activities", {0: 100, 300: 200}),
+}
+FASTEST_PEERS = ("celery-gevent", "dbos-steps")
 
 
-def measure_orderwright(orders: int, clients: int, latency_ms: int) -> Result:
-    with deploy(Deployment(orders=orders, latency_ms=latency_ms)) as pipeline:
+def measure_orderwright(case: Case, processes: Sequence[Sequence[str]]) -> Result:
+    """Run Orderwright once on a fresh database. Fail unless it stored every label file."""
+    orders = case.our_orders
+    with deploy(Deployment(orders=orders, latency_ms=case.latency_ms, processes=processes)) as pipeline:
         stock = pipeline.simulator.folder / "peer-stock.csv"
         stock.write_text("warehouse,sku,quantity\n" + "".join(f"MAIN,SKU{n},1000000\n" for n in range(SKUS)))
         pipeline.cli("stock", "receive", "--file", str(stock), "--delivery", "peers")
         with OrderProducer.connect(_url(pipeline.dsn, str(conninfo_to_dict(pipeline.dsn)["dbname"]))) as producer:
             result = pipeline.process_orders(
-                lambda: submit_all(lambda number: producer.submit(_submission(number)), orders, clients)
+                lambda: submit_all(lambda number: producer.submit(_submission(number)), orders, case.clients)
             )
-    return Result(per_s=result.orders_per_s, cpu_ms=sum(result.cpu_ms.values()) - result.cpu_ms["simulator"])
+        calls = pipeline.simulator.rows(CALLS)
+    cpu_ms = result.own_cpu_ms + result.cpu_ms["postgres"]
+    return Result(orders=orders, per_s=result.orders_per_s, cpu_ms=cpu_ms, calls=calls)
+
+
+def measure_peer(case: Case, peer: Peer, server: Server | None) -> Result:
+    """Run a peer once on a fresh database and queue. Fail unless it stored every event and label file."""
+    orders = case.peer_orders
+    concurrency = peer.concurrency[case.latency_ms]
+    with ExitStack() as stack:
+        dsn = _database(stack.enter_context(EmbeddedPostgres(_directory(stack))).dsn)
+        simulator = Simulator(_directory(stack), latency={"fixed_ms": case.latency_ms}, label_bytes=LABEL_BYTES)
+        stack.callback(simulator.kill)
+        environment = {
+            **os.environ,
+            "DATABASE_URL": _url(dsn, "job"),
+            "SYSTEM_URL": _url(dsn, "system"),
+            "SERVICES_URL": simulator.url,
+            "CONCURRENCY": str(concurrency),
+            "QUEUE": f"orders-{uuid4().hex}",
+        }
+        pids = [postmaster_of(dsn)]
+        if server:
+            environment[server.variable] = server.address
+            pids.append(server.pid)
+        work = peer.work.format(concurrency=concurrency)
+        pids += [stack.enter_context(_process(work, environment)) for _ in range(WORKERS)]
+        monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
+        stack.enter_context(_process(f"{peer.send} {orders} {case.clients}", environment))
+        meter = CpuMeter({"all": pids})
+        seconds = _wait_until_closed(monitor, orders)
+        cpu_ms = meter.used()["all"] / orders * 1000
+        ((events,),) = monitor.execute("SELECT count(*) FROM events")
+        assert events == EVENTS_PER_ORDER * orders, f"{events} events are stored for {orders} orders"
+        ((labels,),) = monitor.execute("SELECT count(*) FROM label_documents WHERE length(content) = %s", [LABEL_BYTES])
+        assert labels == orders, f"{labels} label files are stored for {orders} orders"
+        return Result(orders=orders, per_s=orders / seconds, cpu_ms=cpu_ms, calls=simulator.rows(CALLS))
+
+
+def check_calls(result: Result, reference: Result) -> None:
+    """Fail unless the run made seven distinct calls per order, each with a key and body from the reference run."""
+    expected = CALLS_PER_ORDER * result.orders
+    calls = set(result.calls)
+    assert len(calls) == expected, f"the system made {len(calls)} distinct calls instead of {expected}"
+    different = calls - set(reference.calls)
+    assert not different, f"{len(different)} calls differ from Orderwright's, such as {different.pop()}"
 
 
 def _submission(number: int) -> dict[str, object]:
@@ -106,49 +188,21 @@ def _submission(number: int) -> dict[str, object]:
     }
 
 
-def measure_peer(peer: Peer, orders: int, clients: int, latency_ms: int) -> Result:
-    """Run a peer once on a fresh database, with a fresh server if it needs one."""
-    with ExitStack() as stack:
-        dsn, concurrency = _database(stack.enter_context(fresh_database())), peer.concurrency[latency_ms]
-        environment, servers = dict(os.environ), [postmaster_of(dsn)]
-        if peer.system in SERVERS:
-            variable, run_server = SERVERS[peer.system]
-            environment[variable], pid = stack.enter_context(run_server())
-            servers.append(pid)
-        environment |= {
-            "DATABASE_URL": _url(dsn, "job"),
-            "SYSTEM_URL": _url(dsn, "system"),
-            "LATENCY_MS": str(latency_ms),
-            "CONCURRENCY": str(concurrency),
-        }
-
-        def start(arguments: str) -> int:
-            return stack.enter_context(_process([str(peer_python()), "-m", *arguments.split()], environment)).pid
-
-        workers = [start(peer.work.format(concurrency=concurrency)) for _ in range(WORKERS)]
-        monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        start(f"{peer.send} {orders} {clients}")
-        meter = CpuMeter({"all": [*workers, *servers]})
-        seconds = _wait_until_closed(monitor, orders)
-        return Result(per_s=orders / seconds, cpu_ms=meter.used()["all"] / orders * 1000)
+def _directory(stack: ExitStack) -> Path:
+    return Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
 
 
 @contextmanager
-def _rabbitmq() -> Iterator[tuple[str, int]]:
-    """Start an empty broker, and yield its URL and process ID."""
+def _rabbitmq() -> Iterator[Server]:
     script = find_server_script()
     assert script is not None
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         node = RabbitNode(Path(directory), script)
         node.start()
         try:
-            yield node.url, pid_of(node)
+            yield Server("BROKER_URL", node.url, pid_of(node))
         finally:
             node.stop()
-
-
-SERVERS = {"celery": ("BROKER_URL", _rabbitmq), "temporal": ("TEMPORAL_ADDRESS", temporal_server.temporal_server)}
-"""The environment variable for the address of a system's server, and the function that runs the server."""
 
 
 def _database(server: str) -> str:
@@ -168,77 +222,94 @@ def _url(dsn: str, database: str) -> str:
 
 
 @contextmanager
-def _process(command: Sequence[str], environment: Mapping[str, str]) -> Iterator[subprocess.Popen[str]]:
-    """Start a worker or sender and wait until it prints `ready`. Stop it and its children on exit."""
-    process = subprocess.Popen(command, env=environment, cwd=ROOT, stdout=subprocess.PIPE, text=True)
+def _process(command: str, environment: Mapping[str, str]) -> Iterator[int]:
+    """Start a worker or client, wait until it prints `ready`, and yield its process ID."""
+    arguments = [str(peer_python()), "-m", *command.split()]
+    process = subprocess.Popen(arguments, env=environment, cwd=ROOT, stdout=subprocess.PIPE, text=True, process_group=0)
     assert process.stdout is not None
     try:
         assert any(line == "ready\n" for line in process.stdout), f"did not start: {command}"
-        yield process
+        yield process.pid
     finally:
-        process.terminate()
-        try:
-            process.wait(STOP_TIMEOUT_S)
-        except subprocess.TimeoutExpired:  # a Temporal worker waits for its running activities
-            process.kill()
-            process.wait()
+        os.killpg(process.pid, signal.SIGKILL)  # with its children; a graceful stop takes seconds
+        process.communicate()
 
 
 def _wait_until_closed(monitor: psycopg.Connection, orders: int) -> float:
-    """Wait until all orders are closed, verify the event count, and return the seconds that they took."""
+    """Wait until all orders are closed, and return the seconds that they took."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:
         ((closed, seconds),) = monitor.execute(CLOSED_ORDERS)
         if closed == orders:
-            assert monitor.execute("SELECT count(*) FROM events").fetchone() == (17 * orders,)
             return seconds
         assert time.monotonic() < deadline, f"{closed} of {orders} orders are closed"
         time.sleep(1)
 
 
-def _show(name: str, runs: Sequence[Result], ours: Sequence[Result]) -> None:
-    """Print one row. Ratios are computed per round."""
-    ratio = median(baseline.per_s / run.per_s for baseline, run in zip(ours, runs, strict=True))
-    rate, cost = median(run.per_s for run in runs), median(run.cpu_ms for run in runs)
-    print(f"{name:28}{rate:>10.0f}{ratio:>14.1f}{cost:>20.1f}", flush=True)
+def _run_round(case: Case, peers: Mapping[str, Peer], broker: Server | None) -> Iterator[tuple[str, Result]]:
+    for name, processes in ORDERWRIGHT.items():
+        yield name, measure_orderwright(case, processes)
+    for name, peer in peers.items():
+        if case.latency_ms not in peer.concurrency:
+            continue
+        if name.startswith("temporal"):
+            with temporal_server.temporal_server() as (address, pid):
+                result = measure_peer(case, peer, Server("TEMPORAL_ADDRESS", address, pid))
+        else:
+            result = measure_peer(case, peer, broker if name.startswith("celery") else None)
+        yield name, result
 
 
-def _compare(rounds: int, orders: int, clients: int, latency_ms: int, systems: Sequence[str]) -> None:
-    peers = [peer for peer in PEERS if peer.system in systems and latency_ms in peer.concurrency]
-    results: dict[str, list[Result]] = {ORDERWRIGHT: []} | {peer.name: [] for peer in peers}
+def _compare(case: Case, peers: Mapping[str, Peer], broker: Server | None, rounds: int) -> None:
+    results: dict[str, list[Result]] = defaultdict(list)
     for _ in range(rounds):
-        results[ORDERWRIGHT].append(measure_orderwright(orders, clients, latency_ms))
-        for peer in peers:
-            results[peer.name].append(measure_peer(peer, orders, clients, latency_ms))
-    print(f"\n{f'latency {latency_ms} ms':28}{'orders/s':>10}{'our speedup':>14}{'CPU ms per order':>20}")
+        for name, result in _run_round(case, peers, broker):
+            results[name].append(result)
+            check_calls(result, results["orderwright"][0])
+            print(
+                f"{name:20}{result.per_s:5.0f} orders/s; {result.cpu_ms:.1f} ms of CPU time per order; "
+                f"{result.orders} orders and label files; {len(result.calls)} calls",
+                flush=True,
+            )
+    rates = {name: [run.per_s for run in runs] for name, runs in results.items()}
+    print()
+    _print_row("median (range)", "orders/s", "CPU ms per order", *(f"{name} / this" for name in ORDERWRIGHT))
     for name, runs in results.items():
-        _show(name, runs, results[ORDERWRIGHT])
+        speedups = (ratios(rates[ours], rates[name]) for ours in ORDERWRIGHT)
+        _print_row(name, *map(median_and_range, (rates[name], [run.cpu_ms for run in runs], *speedups)))
+
+
+def _print_row(name: str, *cells: str) -> None:
+    print(f"{name:20}" + "".join(f"{cell:>24}" for cell in cells), flush=True)
 
 
 def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # run cleanup, which stops the servers
     parser = argparse.ArgumentParser(prog="python -m benchmarks.peers", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--orders", type=int, default=1000)
-    parser.add_argument("--clients", type=int, default=8, help="threads that submit orders")
-    parser.add_argument("--peers", nargs="*", choices=SYSTEMS, default=SYSTEMS, help="systems to compare with")
-    parser.add_argument(
-        "--latencies", nargs="+", type=int, choices=LATENCIES_MS, default=LATENCIES_MS, help="service latencies in ms"
-    )
+    parser.add_argument("--orders", type=int, help="orders per run, for every system")
+    parser.add_argument("--cases", nargs="+", choices=list(CASES), default=list(CASES))
+    parser.add_argument("--peers", nargs="*", choices=list(PEERS), default=FASTEST_PEERS)
     options = parser.parse_args()
-    systems = list(options.peers)
-    if "celery" in systems and find_server_script() is None:
+    peers = {name: PEERS[name] for name in options.peers}
+    needs_rabbitmq = any(name.startswith("celery") for name in peers)
+    needs_temporal = any(name.startswith("temporal") for name in peers)
+    if needs_rabbitmq and find_server_script() is None:
         parser.exit(1, "RabbitMQ is not installed (Debian: apt install rabbitmq-server)\n")
+    if needs_temporal and shutil.which(temporal_server.PROGRAM) is None:
+        parser.exit(1, f"{temporal_server.NOT_INSTALLED}\n")
     with fresh_database() as dsn:
-        sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
+        print(*describe(dsn), sep="\n")
     print("peers:  ", ", ".join(PACKAGES))
-    if "temporal" in systems and shutil.which(temporal_server.PROGRAM):
+    if needs_temporal:
         print("        ", temporal_server.describe_server())
-    elif "temporal" in systems:
-        print("        ", temporal_server.NOT_INSTALLED)
-        systems = [system for system in systems if system != "temporal"]
-    for latency_ms in options.latencies:
-        _compare(options.rounds, options.orders, options.clients, latency_ms, systems)
+    with _rabbitmq() if needs_rabbitmq else nullcontext() as broker:
+        for name in options.cases:
+            case = CASES[name]
+            if options.orders:
+                case = replace(case, peer_orders=options.orders, our_orders=options.orders)
+            print(f"\n{name}")
+            _compare(case, peers, broker, options.rounds)
 
 
 if __name__ == "__main__":

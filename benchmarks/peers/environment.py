@@ -6,7 +6,14 @@ from pathlib import Path
 
 ROOT = Path(__file__).parent.parent.parent
 DIRECTORY = ROOT / ".venv" / "peers"  # `make clean` removes it
-PACKAGES = ("celery==5.7.0", "gevent==26.9.0", "dbos==3.9.0", "sqlalchemy==2.1.10", "temporalio==1.38.0")
+PACKAGES = (
+    "celery==5.7.0",
+    "gevent==26.9.0",
+    "dbos==3.9.0",
+    "sqlalchemy==2.1.10",
+    "temporalio==1.38.0",
+    "urllib3==2.8.1",
+)
 
 
 def peer_python() -> Path:

@@ -1,30 +1,24 @@
 """The ten-step order workflow, written for a conventional task queue: call a service, then store the step's events.
 
-It writes the same events as Orderwright to a similar table. Each step is one statement and one commit, and a repeated
-step writes nothing. It does less than Orderwright, which always favors the other systems. It records a request with
-its response instead of before the call, knows versions and order contents without reading them, and does no event
-replay, fencing, validation, encryption or projection. A service call is a sleep, so it costs no CPU time for HTTP.
+It makes the same seven HTTP requests as Orderwright, with urllib3 on persistent connections, and writes the same events
+to a similar table. Each step is one statement and one commit, and a repeated step writes nothing. The label file is
+part of the statement that records its purchase. Steps pass on only references, never the file.
+
+The workflow omits some of Orderwright's work, which favors the other systems. It records a request with its response
+instead of before the call, knows versions and order contents without reading them, and does no event replay, fencing,
+validation, encryption or projection. Its steps run in sequence, whereas Orderwright captures, tracks and notifies at
+the same time; this shortens one order's time, but not the CPU time that limits a backlog.
 """
 
 import json
-import time
+from base64 import b64decode
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, NamedTuple
 
-from orderwright.domain.outside import (
-    AssessRisk,
-    AuthorizePayment,
-    BuyLabel,
-    CapturePayment,
-    HandOverParcel,
-    NotifyCustomer,
-    TrackParcel,
-)
-from orderwright.domain.personal import Person
-from orderwright.domain.values import Address, Money
-from orderwright.infrastructure.gateways.inprocess import StatelessServices
+import orjson
+import urllib3
 
 SKUS = 50
 SCHEMA = """
@@ -33,6 +27,8 @@ SCHEMA = """
         stream text COLLATE "C" NOT NULL, version integer NOT NULL,
         type text COLLATE "C" NOT NULL, data jsonb NOT NULL, meta jsonb NOT NULL,
         recorded_at timestamptz NOT NULL DEFAULT clock_timestamp(), UNIQUE (stream, version));
+    CREATE TABLE label_documents (key text PRIMARY KEY, media_type text NOT NULL, content bytea NOT NULL);
+    ALTER TABLE label_documents ALTER content SET STORAGE EXTERNAL;
     CREATE TABLE stock (
         sku text PRIMARY KEY, available integer NOT NULL CHECK (available >= 0), version integer NOT NULL);
     INSERT INTO stock SELECT 'SKU' || n, 10000000, 1 FROM generate_series(0, 49) AS n"""
@@ -50,11 +46,23 @@ APPEND_WITH_STOCK = f"""
     INSERT INTO events (stream, version, type, data, meta)
     SELECT 'stock-MAIN+' || %(sku)s, version, %(stock_type)s, %(stock_data)s::jsonb, %(meta)s::jsonb
     FROM changed"""  # noqa: S608 - built from constants
+APPEND_WITH_LABEL = f"""
+    WITH file AS (INSERT INTO label_documents VALUES (%(key)s, %(media_type)s, %(content)b) ON CONFLICT DO NOTHING)
+    {APPEND}"""  # noqa: S608 - built from constants
+TIMEOUT_S = 30.0
 Order = dict[str, Any]
+References = dict[str, str]
 Event = tuple[str, int, str, dict[str, Any]]
 Statement = tuple[str, dict[str, Any]]
 ADDRESS = {"name": "Ada Example", "street": "Main Street 1", "city": "Berlin", "country": "DE", "postal_code": "10115"}
 PRICE = {"amount": 5480, "currency": "EUR"}
+
+
+class Outcome(NamedTuple):
+    """A step's SQL statement, and the references from the services that later steps need."""
+
+    statement: Statement
+    references: References
 
 
 def submit_all(submit: Callable[[int], object], orders: int, clients: int) -> None:
@@ -71,41 +79,41 @@ def make_order(number: int) -> Order:
     return {"order_id": f"B{number:07d}", "customer_id": f"C{number % 1000}", "lines": [line], **money, **rest}
 
 
+def place(order: Order) -> Statement:
+    order_id = order["order_id"]
+    return _append(order_id, "place", [(f"order-{order_id}", 1, "OrderPlaced", {**order, "placed_at": _now()})])
+
+
 class Job:
-    """The workflow steps. Each step returns the SQL statement that stores its events."""
+    """The workflow steps. `connections` is the number of steps that can run at once in this process."""
 
-    def __init__(self, latency_ms: int) -> None:
-        self._latency_s = latency_ms / 1000
-        self._services = StatelessServices()
+    def __init__(self, services_url: str, *, connections: int) -> None:
+        self._http = urllib3.connection_from_url(services_url, maxsize=connections, timeout=TIMEOUT_S, retries=False)
 
-    def place(self, order: Order) -> Statement:
+    def risk(self, order: Order, references: References) -> Outcome:
         order_id = order["order_id"]
-        return self._append(
-            order_id, "place", [(f"order-{order_id}", 1, "OrderPlaced", {**order, "placed_at": _now()})]
-        )
+        body = {"order_id": order_id, "customer_id": order["customer_id"], **PRICE, "country": ADDRESS["country"]}
+        response = self._post("/risk/assessments", f"{order_id}:risk", body)
+        data = {"at": _now(), "decision": response["decision"], "score": response["score"], "reasons": []}
+        return Outcome(_append(order_id, "risk", [(f"order-{order_id}", 2, "RiskAssessed", data)]), references)
 
-    def risk(self, order: Order) -> Statement:
-        order_id, total = order["order_id"], Money(**order["total"])
-        request = AssessRisk(
-            key=f"{order_id}:risk", order_id=order_id, person=_person(order), total=total, country="DE"
-        )
-        assessment = self._call().assess(request)
-        data = {"at": _now(), "decision": assessment.decision, "score": assessment.score, "reasons": []}
-        return self._append(order_id, "risk", [(f"order-{order_id}", 2, "RiskAssessed", data)])
+    def authorize(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        key = f"{order_id}:auth:1"
+        body = {"order_id": order_id, **PRICE, "token": order["payment_token"]}
+        response = self._post("/payments/authorizations", key, body)
+        fields = {"at": _now(), "key": key, "amount": PRICE}
+        authorized = {**fields, "reference": response["reference"], "expires_at": response["expires_at"]}
+        events: list[Event] = [
+            (f"payment-{order_id}", 1, "AuthorizationStarted", {**fields, "ordinal": 1}),
+            (f"payment-{order_id}", 2, "Authorized", authorized),
+        ]
+        return Outcome(_append(order_id, "authorize", events), references | {"authorization": response["reference"]})
 
-    def authorize(self, order: Order) -> Statement:
-        order_id, key = order["order_id"], f"{order['order_id']}:auth:1"
-        request = AuthorizePayment(key=key, order_id=order_id, amount=Money(**PRICE), token=order["payment_token"])
-        response, stream = self._call().authorize(request), f"payment-{order_id}"
-        started = {"at": _now(), "key": key, "amount": PRICE, "ordinal": 1}
-        authorized = {"at": _now(), "key": key, "amount": PRICE, "reference": response.reference}
-        authorized["expires_at"] = response.expires_at.isoformat()
-        return self._append(
-            order_id, "authorize", [(stream, 1, "AuthorizationStarted", started), (stream, 2, "Authorized", authorized)]
-        )
-
-    def allocate(self, order: Order) -> Statement:
-        order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
+    def allocate(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        parcel = f"{order_id}+1"
+        [line] = order["lines"]
         units = [{"sku": line["sku"], "line": 1, "quantity": line["quantity"]}]
         assignment = {"units": units, "warehouse": "MAIN", "fulfillment_id": parcel}
         planned = {"at": _now(), "backorders": [], "assignments": [assignment]}
@@ -114,86 +122,79 @@ class Job:
             (f"fulfillment-{parcel}", 1, "FulfillmentCreated", {"at": _now(), "order_id": order_id, **assignment}),
         ]
         allocated = {"order_id": order_id, "quantity": line["quantity"], "fulfillment_id": parcel}
-        return self._append_with_stock(
-            order_id, "allocate", events, line["sku"], ("StockAllocated", allocated, line["quantity"])
-        )
+        stock = ("StockAllocated", allocated, line["quantity"])
+        return Outcome(_append_with_stock(order_id, "allocate", events, line["sku"], stock), references)
 
-    def label(self, order: Order) -> Statement:
-        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
+    def label(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        parcel = f"{order_id}+1"
         key = f"{parcel}:label:1"
-        request = BuyLabel(key=key, fulfillment_id=parcel, warehouse="MAIN", person=_person(order), units=2)
-        response, stream = self._call().buy_label(request), f"fulfillment-{parcel}"
-        cost = {"amount": response.cost.amount, "currency": response.cost.currency}
-        bought = {"at": _now(), "key": key, "cost": cost, "carrier": response.carrier, "tracking": response.tracking}
-        started = {"at": _now(), "key": key, "ordinal": 1}
-        return self._append(
-            order_id, "label", [(stream, 2, "LabelStarted", started), (stream, 3, "LabelPurchased", bought)]
-        )
-
-    def hand_over(self, order: Order) -> Statement:
-        order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
-        key, stream = f"{parcel}:scan:1", f"fulfillment-{parcel}"
-        response = self._call().hand_over(HandOverParcel(key=key, tracking=f"trk_{parcel}:label:1"))
+        body = {"fulfillment_id": parcel, "warehouse": "MAIN", "ship_to": order["ship_to"], "units": 2}
+        response = self._post("/carrier/labels", key, body)
+        cost = {"amount": response["cost"], "currency": response["currency"]}
+        tracking = response["tracking"]
+        bought = {"at": _now(), "key": key, "cost": cost, "carrier": response["carrier"], "tracking": tracking}
         events: list[Event] = [
-            (stream, 4, "HandOverStarted", {"at": _now(), "key": key, "ordinal": 1}),
-            (stream, 5, "HandedOver", {"at": _now(), "key": key, "scan_id": response.scan_id}),
+            (f"fulfillment-{parcel}", 2, "LabelStarted", {"at": _now(), "key": key, "ordinal": 1}),
+            (f"fulfillment-{parcel}", 3, "LabelPurchased", bought),
         ]
-        shipped = {"quantity": line["quantity"], "fulfillment_id": parcel}
-        return self._append_with_stock(order_id, "hand_over", events, line["sku"], ("StockShipped", shipped, 0))
+        document = response["label_document"]
+        file = {"key": key, "media_type": document["media_type"], "content": b64decode(document["base64"])}
+        statement = APPEND_WITH_LABEL, _columns(order_id, "label", events) | file
+        return Outcome(statement, references | {"tracking": tracking})
 
-    def capture(self, order: Order) -> Statement:
-        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
-        key, stream = f"{parcel}:capture:1", f"payment-{order_id}"
-        response = self._call().capture(
-            CapturePayment(key=key, authorization=f"auth_{order_id}:auth:1", amount=Money(**PRICE))
-        )
+    def hand_over(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        parcel = f"{order_id}+1"
+        key = f"{parcel}:scan:1"
+        [line] = order["lines"]
+        response = self._post("/carrier/handovers", key, {"tracking": references["tracking"]})
+        events: list[Event] = [
+            (f"fulfillment-{parcel}", 4, "HandOverStarted", {"at": _now(), "key": key, "ordinal": 1}),
+            (f"fulfillment-{parcel}", 5, "HandedOver", {"at": _now(), "key": key, "scan_id": response["scan_id"]}),
+        ]
+        stock = ("StockShipped", {"quantity": line["quantity"], "fulfillment_id": parcel}, 0)
+        return Outcome(_append_with_stock(order_id, "hand_over", events, line["sku"], stock), references)
+
+    def capture(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        parcel = f"{order_id}+1"
+        key = f"{parcel}:capture:1"
+        response = self._post("/payments/captures", key, {"authorization": references["authorization"], **PRICE})
         fields = {"at": _now(), "key": key, "amount": PRICE, "fulfillment_id": parcel}
         events: list[Event] = [
-            (stream, 3, "CaptureStarted", {**fields, "ordinal": 1}),
-            (stream, 4, "Captured", {**fields, "reference": response.reference}),
+            (f"payment-{order_id}", 3, "CaptureStarted", {**fields, "ordinal": 1}),
+            (f"payment-{order_id}", 4, "Captured", {**fields, "reference": response["reference"]}),
         ]
-        return self._append(order_id, "capture", events)
+        return Outcome(_append(order_id, "capture", events), references)
 
-    def deliver(self, order: Order) -> Statement:
-        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
-        response = self._call().track(TrackParcel(tracking=f"trk_{parcel}:label:1"))
-        return self._append(
-            order_id, "deliver", [(f"fulfillment-{parcel}", 6, "Delivered", {"at": response.at.isoformat()})]
-        )
-
-    def notify(self, order: Order) -> Statement:
+    def deliver(self, order: Order, references: References) -> Outcome:
         order_id = order["order_id"]
-        request = NotifyCustomer(
-            key=f"{order_id}:notify:1:1", order_id=order_id, person=_person(order), template="parcel_shipped"
-        )
-        detail = self._call().notify(request).message_id
-        data = {"at": _now(), "part": 1, "step": "notify", "detail": detail, "ordinal": 1}
-        return self._append(order_id, "notify", [(f"process-{order_id}", 1, "StepSucceeded", data)])
+        response = _parse(self._http.urlopen("GET", f"/carrier/parcels/{references['tracking']}"))
+        assert response["result"] == "delivered", response
+        event = (f"fulfillment-{order_id}+1", 6, "Delivered", {"at": response["at"]})
+        return Outcome(_append(order_id, "deliver", [event]), references)
 
-    def close(self, order: Order) -> Statement:
+    def notify(self, order: Order, references: References) -> Outcome:
         order_id = order["order_id"]
-        return self._append(
-            order_id, "close", [(f"order-{order_id}", 4, "OrderClosed", {"at": _now(), "outcome": "delivered"})]
-        )
+        facts = {"tracking": references["tracking"]}
+        body = {"order_id": order_id, "customer_id": order["customer_id"], "template": "parcel_shipped", "facts": facts}
+        response = self._post("/mail/messages", f"{order_id}:notify:1:1", body)
+        data = {"at": _now(), "part": 1, "step": "notify", "detail": response["message_id"], "ordinal": 1}
+        return Outcome(_append(order_id, "notify", [(f"process-{order_id}", 1, "StepSucceeded", data)]), references)
 
-    def _call(self) -> StatelessServices:
-        """Wait for the service's latency, then return the fake that responds."""
-        if self._latency_s:
-            time.sleep(self._latency_s)
-        return self._services
+    def close(self, order: Order, references: References) -> Outcome:
+        order_id = order["order_id"]
+        event = (f"order-{order_id}", 4, "OrderClosed", {"at": _now(), "outcome": "delivered"})
+        return Outcome(_append(order_id, "close", [event]), references)
 
-    def _append(self, order_id: str, step: str, events: list[Event]) -> Statement:
-        return APPEND, _columns(order_id, step, events)
-
-    def _append_with_stock(
-        self, order_id: str, step: str, events: list[Event], sku: str, stock: tuple[str, dict[str, Any], int]
-    ) -> Statement:
-        kind, data, taken = stock
-        fields = {"sku": sku, "taken": taken, "stock_type": kind, "stock_data": json.dumps(data)}
-        return APPEND_WITH_STOCK, _columns(order_id, step, events) | fields
+    def _post(self, path: str, key: str, body: dict[str, Any]) -> dict[str, Any]:
+        headers = {"Idempotency-Key": key, "Content-Type": "application/json"}
+        return _parse(self._http.urlopen("POST", path, body=orjson.dumps(body), headers=headers))
 
 
-STEPS: tuple[Callable[[Job, Order], Statement], ...] = (
+Step = Callable[[Job, Order, References], Outcome]
+STEPS: tuple[Step, ...] = (
     Job.risk,
     Job.authorize,
     Job.allocate,
@@ -204,12 +205,25 @@ STEPS: tuple[Callable[[Job, Order], Statement], ...] = (
     Job.notify,
     Job.close,
 )
-"""The steps that follow `Job.place`."""
+"""The steps that follow `place`."""
 DATABASE_ONLY_STEPS = (Job.allocate, Job.close)
 
 
-def _person(order: Order) -> Person:
-    return Person(customer_id=order["customer_id"], ship_to=Address(**order["ship_to"]))
+def _parse(response: urllib3.BaseHTTPResponse) -> dict[str, Any]:
+    assert response.status == 200, response.data
+    return orjson.loads(response.data)
+
+
+def _append(order_id: str, step: str, events: list[Event]) -> Statement:
+    return APPEND, _columns(order_id, step, events)
+
+
+def _append_with_stock(
+    order_id: str, step: str, events: list[Event], sku: str, stock: tuple[str, dict[str, Any], int]
+) -> Statement:
+    kind, data, taken = stock
+    fields = {"sku": sku, "taken": taken, "stock_type": kind, "stock_data": json.dumps(data)}
+    return APPEND_WITH_STOCK, _columns(order_id, step, events) | fields
 
 
 def _columns(order_id: str, step: str, events: list[Event]) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 SQLite writes ahead to a log, which is faster than its default journal, and flushes every commit, as PostgreSQL does.
 The development server has one history shard. A production cluster has many and stores in a database server.
+PyPI, npm, Debian and conda-forge offer no server that stores in PostgreSQL, so Temporal runs only on request.
 """
 
 import socket
@@ -15,7 +16,7 @@ from tests.kit.waiting import await_that
 
 PROGRAM = "temporal"
 NOT_INSTALLED = (
-    f"skipping Temporal, because `{PROGRAM}` is not on PATH. Install the Temporal CLI from "
+    f"`{PROGRAM}` is not on PATH. Install the Temporal CLI from "
     "https://docs.temporal.io/cli, or the conda-forge package temporalio-cli."
 )
 OPTIONS = (

@@ -1,7 +1,10 @@
 """The benchmark workflow as a chain of Celery tasks on RabbitMQ.
 
-Celery's manual recommends the gevent pool for I/O-bound tasks, and a large prefetch count for many short tasks. The
-benchmark measures both, without results or gossip.
+Celery's manual recommends the gevent pool for I/O-bound tasks, a large prefetch count for many short tasks, and a
+broker connection pool that suits the number of greenlets. The workers follow this, without results or gossip. The label
+task stores the file itself, so that no message carries it. The prefork pool, and tasks that each send their successor
+instead of a chain, took about the same CPU time per order.
+
 Durability matches Orderwright: durable queues and messages, publisher confirms, and acknowledgment after completion.
 """
 
@@ -12,16 +15,20 @@ from functools import cache
 from celery import Celery, Task, chain, signals
 from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import STEPS, Job, Statement, make_order, submit_all
+from benchmarks.peers.job import STEPS, Job, References, Statement, Step, make_order, place, submit_all
 
-job = Job(int(os.environ["LATENCY_MS"]))
+CONCURRENCY = int(os.environ["CONCURRENCY"])
+job = Job(os.environ["SERVICES_URL"], connections=CONCURRENCY)
 app = Celery("peers", broker=os.environ["BROKER_URL"])
 app.conf.update(
+    broker_pool_limit=32,
     broker_transport_options={"confirm_publish": True},
     task_acks_late=True,
+    task_default_queue=os.environ["QUEUE"],
     task_ignore_result=True,
     task_reject_on_worker_lost=True,
     worker_enable_remote_control=False,
+    worker_prefetch_multiplier=64,
     worker_redirect_stdouts=False,
     worker_send_task_events=False,
 )
@@ -38,16 +45,18 @@ def store(statement: Statement) -> None:
         connection.execute(*statement, prepare=True)
 
 
-def _task(number: int) -> Task:
+def _task(step: Step) -> Task:
     """Register the task for a step. As Celery recommends, it receives the order's number, not its contents."""
 
-    def run(order: int) -> None:
-        store(STEPS[number](job, make_order(order)))
+    def run(references: References, number: int) -> References:
+        outcome = step(job, make_order(number), references)
+        store(outcome.statement)
+        return outcome.references
 
-    return app.task(run, name=STEPS[number].__name__)
+    return app.task(run, name=step.__name__)
 
 
-TASKS = [_task(number) for number in range(len(STEPS))]
+TASKS = [_task(step) for step in STEPS]
 
 
 @signals.worker_ready.connect
@@ -56,9 +65,9 @@ def print_ready(**_: object) -> None:
     sys.stdout.flush()
 
 
-def submit(order: int) -> None:
-    store(job.place(make_order(order)))
-    chain(*(task.si(order) for task in TASKS)).apply_async()
+def submit(number: int) -> None:
+    store(place(make_order(number)))
+    chain(*(task.s(number) for task in TASKS)).delay({})
 
 
 if __name__ == "__main__":

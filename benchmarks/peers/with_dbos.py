@@ -2,24 +2,35 @@
 
 `with_transactions` follows the DBOS manual: service calls are steps, and database writes are datasource transactions.
 `with_steps` makes the idempotent write inside each step, which needs fewer commits. Both use a queue with a
-per-process concurrency limit that is polled 20 times per second.
+per-process concurrency limit that is polled 10 times per second. The manual advises against large step
+outputs, which DBOS checkpoints, so in both variants the label step stores the file itself.
 """
 
 import os
 import signal
 import sys
 import threading
-from collections.abc import Callable
 
 from dbos import DBOS, DBOSClient, SQLAlchemyDatasource
 from psycopg_pool import ConnectionPool
 
-from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order, submit_all
+from benchmarks.peers.job import (
+    DATABASE_ONLY_STEPS,
+    STEPS,
+    Job,
+    Outcome,
+    References,
+    Statement,
+    Step,
+    make_order,
+    place,
+    submit_all,
+)
 
 CONCURRENCY = int(os.environ["CONCURRENCY"])
-CONNECTIONS = 16
+CONNECTIONS = 8
 QUEUE = "orders"
-job = Job(int(os.environ["LATENCY_MS"]))
+job = Job(os.environ["SERVICES_URL"], connections=CONCURRENCY)
 pool = ConnectionPool(
     os.environ["DATABASE_URL"], min_size=1, max_size=CONNECTIONS, kwargs={"autocommit": True}, open=True
 )
@@ -39,27 +50,35 @@ def store_in_transaction(statement: Statement) -> None:
 
 
 @DBOS.step()
-def call(step: Callable[[Job, Order], Statement], order: Order) -> Statement:
-    return step(job, order)
+def call(step: Step, number: int, references: References) -> Outcome:
+    return step(job, make_order(number), references)
 
 
 @DBOS.step()
-def call_and_store(step: Callable[[Job, Order], Statement], order: Order) -> None:
-    store(step(job, order))
+def call_and_store(step: Step, number: int, references: References) -> References:
+    outcome = step(job, make_order(number), references)
+    store(outcome.statement)
+    return outcome.references
 
 
 @DBOS.workflow(name="with_transactions")
 def with_transactions(number: int) -> None:
-    order = make_order(number)
+    references: References = {}
     for step in STEPS:
-        store_in_transaction(step(job, order) if step in DATABASE_ONLY_STEPS else call(step, order))
+        if step is Job.label:
+            references = call_and_store(step, number, references)
+        elif step in DATABASE_ONLY_STEPS:
+            store_in_transaction(step(job, make_order(number), references).statement)
+        else:
+            statement, references = call(step, number, references)
+            store_in_transaction(statement)
 
 
 @DBOS.workflow(name="with_steps")
 def with_steps(number: int) -> None:
-    order = make_order(number)
+    references: References = {}
     for step in STEPS:
-        call_and_store(step, order)
+        references = call_and_store(step, number, references)
 
 
 def print_ready() -> None:
@@ -83,7 +102,7 @@ def work() -> None:
         }
     )
     DBOS.launch()
-    DBOS.register_queue(QUEUE, worker_concurrency=CONCURRENCY, polling_interval_sec=0.05)
+    DBOS.register_queue(QUEUE, worker_concurrency=CONCURRENCY, polling_interval_sec=0.1)
     print_ready()
     stopped.wait()
     DBOS.destroy()
@@ -93,7 +112,7 @@ def send(workflow: str, orders: int, clients: int) -> None:
     client = DBOSClient(system_database_url=os.environ["SYSTEM_URL"], system_database_pool_size=clients)
 
     def submit(number: int) -> None:
-        store(job.place(make_order(number)))
+        store(place(make_order(number)))
         client.enqueue({"queue_name": QUEUE, "workflow_name": workflow, "app_version": "1"}, number)
 
     print_ready()

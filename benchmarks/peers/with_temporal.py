@@ -1,48 +1,48 @@
 """The benchmark workflow as a Temporal workflow, in two variants, on the development server, which stores in SQLite.
 
 `with_activities` runs each step as an activity, which is Temporal's default. `with_local_activities` follows its advice
-for short, idempotent steps: the worker runs them without asking the server and records their results together.
-As Temporal's manual recommends, the pollers scale automatically, and the activities are asynchronous and never block
-the event loop. The workflow sandbox is off, which saves Temporal CPU time. Eager workflow start does not apply, because
-it needs the client and the worker in one process.
+for short, idempotent steps: the worker runs them without asking the server and records their results together. As
+Temporal's manual recommends, the pollers scale automatically, and the activities run in a thread pool, because their
+HTTP client blocks. An activity stores the label file and returns only references. The workflow sandbox is off, which
+saves Temporal CPU time. Eager workflow start does not apply, because it needs the client and the worker in one process.
 """
 
 import asyncio
 import os
 import signal
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
-from psycopg_pool import AsyncConnectionPool
+from psycopg_pool import ConnectionPool
 from temporalio import activity, workflow
 from temporalio.client import Client
 from temporalio.worker import PollerBehaviorAutoscaling, UnsandboxedWorkflowRunner, Worker
 
-from benchmarks.peers.job import DATABASE_ONLY_STEPS, STEPS, Job, Order, Statement, make_order
+from benchmarks.peers.job import STEPS, Job, References, Statement, Step, make_order, place
 
 CONCURRENCY = int(os.environ["CONCURRENCY"])
-LATENCY_S = int(os.environ["LATENCY_MS"]) / 1000
 # SQLite has one writer. With the default maximum of 100 pollers, requests time out while they wait for it.
 POLLERS = PollerBehaviorAutoscaling(maximum=10)
 QUEUE = "orders"
 TIMEOUT = timedelta(seconds=10)
 STICKY_TIMEOUT = timedelta(minutes=5)  # a backlog does not move a workflow to the other worker, which would replay it
-job = Job(latency_ms=0)  # the activity waits instead, without blocking
-pool = AsyncConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=False)
+job = Job(os.environ["SERVICES_URL"], connections=CONCURRENCY)
+pool = ConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=False)
 
 
-async def store(statement: Statement) -> None:
-    async with pool.connection() as connection:
-        await connection.execute(*statement, prepare=True)
+def store(statement: Statement) -> None:
+    with pool.connection() as connection:
+        connection.execute(*statement, prepare=True)
 
 
-def _activity(step: Callable[[Job, Order], Statement]) -> Callable[[int], Awaitable[None]]:
+def _activity(step: Step) -> Callable[[int, References], References]:
     @activity.defn(name=step.__name__)
-    async def run(number: int) -> None:
-        if LATENCY_S and step not in DATABASE_ONLY_STEPS:
-            await asyncio.sleep(LATENCY_S)
-        await store(step(job, make_order(number)))
+    def run(number: int, references: References) -> References:
+        outcome = step(job, make_order(number), references)
+        store(outcome.statement)
+        return outcome.references
 
     return run
 
@@ -51,16 +51,22 @@ def _activity(step: Callable[[Job, Order], Statement]) -> Callable[[int], Awaita
 class WithActivities:
     @workflow.run
     async def run(self, number: int) -> None:
+        references: References = {}
         for step in STEPS:
-            await workflow.execute_activity(step.__name__, number, start_to_close_timeout=TIMEOUT)
+            references = await workflow.execute_activity(
+                step.__name__, args=[number, references], start_to_close_timeout=TIMEOUT
+            )
 
 
 @workflow.defn(name="with_local_activities")
 class WithLocalActivities:
     @workflow.run
     async def run(self, number: int) -> None:
+        references: References = {}
         for step in STEPS:
-            await workflow.execute_local_activity(step.__name__, number, start_to_close_timeout=TIMEOUT)
+            references = await workflow.execute_local_activity(
+                step.__name__, args=[number, references], start_to_close_timeout=TIMEOUT
+            )
 
 
 def print_ready() -> None:
@@ -77,6 +83,7 @@ async def work(client: Client) -> None:
         task_queue=QUEUE,
         workflows=[WithActivities, WithLocalActivities],
         activities=[_activity(step) for step in STEPS],
+        activity_executor=ThreadPoolExecutor(2 * CONCURRENCY),  # for activities and local activities
         workflow_runner=UnsandboxedWorkflowRunner(),
         sticky_queue_schedule_to_start_timeout=STICKY_TIMEOUT,
         max_concurrent_workflow_tasks=CONCURRENCY,
@@ -95,7 +102,7 @@ async def send(client: Client, name: str, orders: int, clients: int) -> None:
 
     async def submit() -> None:
         for number in numbers:
-            await store(job.place(make_order(number)))
+            await asyncio.to_thread(store, place(make_order(number)))
             await client.start_workflow(name, number, id=f"order-{number}", task_queue=QUEUE)
 
     print_ready()
@@ -104,7 +111,7 @@ async def send(client: Client, name: str, orders: int, clients: int) -> None:
 
 async def main() -> None:
     client = await Client.connect(os.environ["TEMPORAL_ADDRESS"])
-    async with pool:
+    with pool:
         if sys.argv[1] == "work":
             await work(client)
         else:
