@@ -89,7 +89,7 @@ def checkout_ratios() -> list[Ratio]:
         sum(checkout.measure(cases[name]).result.cpu_ms.values()) for name in ("file-no-labels", "file", "64", "flash")
     )
     return [
-        Ratio(name="CPU time per order, label files / none", value=file / no_labels, bound=2.0),
+        Ratio(name="CPU time per order, label files / none", value=file / no_labels, bound=1.5),
         Ratio(name="CPU time per order, 64 HTTP clients / file", value=clients / file, bound=2.0),
         Ratio(name="CPU time per order, flash sale / 64 HTTP clients", value=flash / clients, bound=1.5),
     ]

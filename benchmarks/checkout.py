@@ -238,7 +238,8 @@ def _print_summary(results: Mapping[str, Sequence[Figures]]) -> None:
         for baseline in (BASELINES.get(name), name + OTHER):
             if baseline in table:
                 pairs = zip(columns.values(), table[baseline].values(), strict=True)
-                _print_row(f"{name} / {baseline}", (median_and_range(ratios(*pair)) for pair in pairs))
+                title = f"{name} / {baseline.removeprefix(f'{name}, ')}"
+                _print_row(title, (median_and_range(ratios(*pair)) for pair in pairs))
 
 
 def _print_row(name: str, cells: Iterable[str]) -> None:

@@ -27,6 +27,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 ROLES = ("relay", "projector", "intake", "keeper")
+MIN_ORDERS = 250
 TIMEOUT_S = 300.0
 SIZE_THRESHOLD_BYTES = 3 * 8192  # only larger relations are listed
 
@@ -58,9 +59,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m benchmarks.sizing", description=__doc__)
     parser.add_argument("--orders", type=int, default=2000)
     orders = parser.parse_args().orders
+    if orders < MIN_ORDERS:
+        parser.error(f"--orders must be at least {MIN_ORDERS}; fewer leave too few dead rows to start autovacuum")
     with fresh_database() as dsn, psycopg.connect(dsn, autocommit=True) as connection:
         out("".join(f"{line}\n" for line in describe(dsn)))
         connection.execute(NO_VACUUM)
+        empty_bytes = sum(size for _, _, size in connection.execute(SIZES))
         before = _number(connection, WAL)
         peak_connections = _process_orders(dsn, connection, orders)
         wal = _number(connection, WAL) - before
@@ -68,7 +72,7 @@ def main() -> None:
         assert labels == orders, f"{labels:.0f} label files are stored for {orders} orders"
         events = _number(connection, "SELECT count(*) FROM events") - SKUS
         out(f"orders {orders}, events per order {events / orders:.1f}, WAL per order {wal / orders:,.0f} bytes\n\n")
-        _print_sizes(connection, orders)
+        _print_sizes(connection, orders, empty_bytes)
         _print_vacuum(connection)
         summary = ", ".join(f"{name} {count}" for name, count in peak_connections.items())
         out(f"\npeak connections per process: {summary}\n")
@@ -112,14 +116,14 @@ def _role(dsn: str, name: str) -> Iterator[subprocess.Popen[bytes]]:
         process.wait(timeout=60)
 
 
-def _print_sizes(connection: psycopg.Connection[tuple[Any, ...]], orders: int) -> None:
+def _print_sizes(connection: psycopg.Connection[tuple[Any, ...]], orders: int, empty_bytes: int) -> None:
     sizes = connection.execute(SIZES).fetchall()
     for table, index, size in sizes:
         if size > SIZE_THRESHOLD_BYTES:
             out(f"{'  ' + index if index else table:40}{size / orders:>10,.0f} bytes per order\n")
-    total = sum(size for _, _, size in sizes) / orders
+    total = (sum(size for _, _, size in sizes) - empty_bytes) / orders
     labels = sum(size for table, _, size in sizes if table == "label_documents") / orders
-    out(f"{'all':40}{total:>10,.0f} bytes per order\n")
+    out(f"{'all, without the empty database':40}{total:>10,.0f} bytes per order\n")
     out(f"{total / 1000:.1f} GB per million orders, including {labels / 1000:.1f} GB of label files\n\n")
 
 
