@@ -4,7 +4,6 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, ClassVar, TypeVar
 
 from msgspec.structs import replace
@@ -43,7 +42,7 @@ class CommandContext(Context, frozen=True, kw_only=True):
     history: Sequence[RecordedEvent] = ()
     """The order's events, for comparing a repeated request with details that the order's state does not keep."""
     bookings: Sequence[tuple[str, int, BookingEvent]] = ()
-    """The stream, version and event of each stock booking that `OrderCommand.bookings_since` asked for."""
+    """The stream, version and event of each stock booking since units were removed from a box of the order."""
 
     def recorded(self, kind: type[T]) -> list[T]:
         """Return the order's stored events of one type, oldest first."""
@@ -117,10 +116,6 @@ class OrderCommand(ABC):
     def stock_streams(self, _view: OrderView, /) -> set[str]:
         """Return the stock streams that `decide` needs locked."""
         return set()
-
-    def bookings_since(self, _view: OrderView, /) -> Mapping[str, datetime]:
-        """Return the stock streams whose recent bookings `decide` reads, each with the earliest time that matters."""
-        return {}
 
     def linked_orders(self, _view: OrderView, /) -> set[str]:
         """Return the IDs of other orders that `decide` reads, changes or creates in the same transaction."""

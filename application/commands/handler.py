@@ -35,6 +35,7 @@ from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.shipping.goods_checks import removal_times
 from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
 
 MAX_ATTEMPTS = 10
@@ -107,7 +108,7 @@ class CommandHandler:
         # A repeated request must name the same orders as the first one, so it gets the order as it was then.
         if named := sorted(command.linked_orders(earlier.before if earlier else view)):
             linked |= {other.order_id: other for other in read_views(self.store, named)}
-        since = {} if earlier else command.bookings_since(view)
+        since = {} if earlier else removal_times(view)
         context = CommandContext(
             now=self.now(),
             policy=self.policy,

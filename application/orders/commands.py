@@ -22,7 +22,7 @@ from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.shipping.goods_checks import packing_notice
+from orderwright.domain.process.shipping.goods_checks import missed_by_counts, packing_notice, removal_times
 from orderwright.domain.values import Address, by_line
 
 
@@ -56,6 +56,7 @@ class CancelOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         """Request the cancellation. Raises `TooLate` if the request fails only because its units have shipped."""
+        is_stock_in_doubt = any(missed_by_counts(view, number, context.bookings) for number in view.fulfillments)
         request = orders.RequestCancellation(
             reason=self.reason,
             note=context.encrypt(view, self.note),
@@ -63,6 +64,7 @@ class CancelOrder(OrderCommand):
             at=context.now,
             handed_over=view.handed_over(),
             units=as_units(view, self.lines),
+            is_stock_checked=bool(removal_times(view)) and not is_stock_in_doubt,
         )
         try:
             return on_order(view, request)

@@ -6,7 +6,6 @@ a scan of the box. If the parcel leaves without the answer, the needs-attention 
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.commands.command import CommandContext, Transition, as_units, with_skus
@@ -18,13 +17,11 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, open_requests, questioned_units
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, after, on_fulfillment, request_check
 from orderwright.domain.process.shipping.departures import require_parcel
-from orderwright.domain.process.shipping.goods_checks import is_packed, replaced_parcels
-from orderwright.domain.stock_count import has_doubtful_write_off
-from orderwright.domain.streams import stock_stream
-from orderwright.domain.values import Units, by_line, subtract_units
+from orderwright.domain.process.shipping.goods_checks import is_packed, missed_by_counts, replaced_parcels
+from orderwright.domain.values import by_line, subtract_units
 
 
 class Question(NamedTuple):
@@ -43,19 +40,7 @@ class Question(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True)
-class _BoxReport(WarehouseReport):
-    """Base class of the commands that record the contents of a box."""
-
-    def bookings_since(self, view: OrderView) -> dict[str, datetime]:
-        times: dict[str, datetime] = {}
-        for number in view.fulfillments:
-            for stream, _, at in _removals(view, number):
-                times[stream] = min(at, times.get(stream, at))
-        return times
-
-
-@dataclass(frozen=True, kw_only=True)
-class PackParcel(_BoxReport):
+class PackParcel(WarehouseReport):
     """Record that a parcel on the pick list is packed, so that stock counts and order changes take it into account.
 
     The command is refused unless `lines` are exactly the parcel's current contents and the parcel may ship. Pack a
@@ -105,7 +90,7 @@ class PackParcel(_BoxReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class UnpackParcel(_BoxReport):
+class UnpackParcel(WarehouseReport):
     """Record that a parcel's box is empty and its units are back on the shelf. This undoes `PackParcel`.
 
     Args:
@@ -136,7 +121,7 @@ class UnpackParcel(_BoxReport):
 
 
 @dataclass(frozen=True, kw_only=True)
-class _CheckedReport(_BoxReport):
+class _CheckedReport(WarehouseReport):
     """Records the packer's answer before the report that a subclass inherits from its other base class.
 
     `answered` is the revision of the `Question` that the packer confirmed, or empty.
@@ -246,18 +231,5 @@ def _record_answer(view: OrderView, number: int, revision: str, context: Command
 
 def _record_box(view: OrderView, number: int, event: ParcelPacked | ParcelUnpacked, context: CommandContext) -> Changes:
     """Record the box, which ends its removals. If their units were written off meanwhile, ask for a stock check."""
-    missed = []
-    for stream, units, at in _removals(view, number):
-        if has_doubtful_write_off([booking for name, _, booking in context.bookings if name == stream], at):
-            missed.append(units)
+    missed = missed_by_counts(view, number, context.bookings)
     return request_check(view, number, "count", missed, context) + on_fulfillment(view, number, Record(event=event))
-
-
-def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]:
-    """Return the removed units that a count cannot know to be in the box, each with its stock stream and time."""
-    parcel = view.fulfillments[number]
-    removals = []
-    for _, request in open_requests(view, number):
-        if request.cause == "removal" and not parcel.packed:
-            removals += [(stock_stream(parcel.warehouse(), units.sku), units, request.at) for units in request.units]
-    return removals

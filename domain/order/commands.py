@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from orderwright.domain.bundles import require_whole
 from orderwright.domain.decider import Decider
@@ -328,6 +328,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
     at: datetime
     handed_over: frozenset[str] = frozenset()
     units: tuple[Units, ...] = ()
+    is_stock_checked: bool = False
 
     def decide(self, order: Order) -> Events:
         if self.units:
@@ -337,7 +338,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         if is_being_cancelled or is_cancelled:
             return []
         if open_units(order, self.handed_over):
-            return [events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at)]
+            return [self._event(())]
         if order.cancellations:  # only shipped units remain, so this repeats an earlier cancellation
             return []
         if order.closed:
@@ -360,7 +361,11 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
             requested = Counter()  # all open units: cancel the whole order, which also clears its holds
         skus = {units.line: units.sku for units in remaining}
         units = tuple(Units(line=line, sku=skus[line], quantity=requested[line]) for line in sorted(requested))
-        return [events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at, units=units)]
+        return [self._event(units)]
+
+    def _event(self, units: tuple[Units, ...]) -> events.CancellationRequested:
+        event = events.CancellationRequested(reason=self.reason, note=self.note, by=self.by, at=self.at)
+        return replace(event, units=units, is_stock_checked=self.is_stock_checked)
 
 
 class CancelOpenLines(OrderCommand, frozen=True, kw_only=True):

@@ -274,15 +274,19 @@ class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
 
 
 class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """Cancellation was requested for `units` or, if that is empty, for everything that has not shipped."""
+    """Cancellation was requested for `units` or, if that is empty, for everything that has not shipped.
 
-    SCHEMA = 2
+    `is_stock_checked` means that units were removed from a parcel earlier, and no write-off since can have missed them.
+    """
+
+    SCHEMA = 3
 
     reason: CancelReason
     note: Note
     by: str
     at: datetime
     units: tuple[Units, ...] = ()
+    is_stock_checked: bool = False
 
     def summary(self) -> str:
         subject = f"cancellation of {format_units(self.units)}" if self.units else "cancellation"

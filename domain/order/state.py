@@ -78,6 +78,7 @@ class Order(Struct, frozen=True, kw_only=True):
     # The pending cancellation, and the completed ones
     cancelling: events.CancelReason | None = None
     cancelling_units: tuple[Units, ...] = ()  # empty unless it is partial
+    is_stock_checked: bool = False  # see the latest `CancellationRequested`
     cancel_reasons: tuple[events.CancelReason, ...] = ()
     cancelled: tuple[Units, ...] = ()
     cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)  # each partial one, by number
@@ -175,6 +176,7 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
         case events.FulfillmentPlanned():
             return _recount(_apply_plan(order, event))
         case events.CancellationRequested():
+            order = replace(order, is_stock_checked=event.is_stock_checked)
             cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
             return cancelling if event.units else replace(cancelling, holds={})  # a full one ends all holds
         case events.CancellationRefused():

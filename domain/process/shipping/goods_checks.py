@@ -1,6 +1,7 @@
 """Find the open requests to check a parcel or the stock, and explain them to an operator."""
 
 from collections.abc import Iterator, Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -19,6 +20,9 @@ from orderwright.domain.process.core.check_requests import (
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import unbilled_surplus, units_without_skus
+from orderwright.domain.stock import StockEvent
+from orderwright.domain.stock_count import has_doubtful_write_off
+from orderwright.domain.streams import stock_stream
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units, subtract_units
 
 
@@ -99,10 +103,17 @@ def left_with_unknown_contents(view: OrderView) -> list[int]:
 
 def is_relevant(view: OrderView, check: Check) -> bool:
     """Return whether to list the check. A delay matters only while the order waits for the units."""
-    if awaits_packer(view, check):
+    if awaits_packer(view, check) or _ended_with_order(view, check.request):
         return False
     lines = {units.line for units in check.request.units}
     return check.request.cause != "delay" or any(item.units.line in lines for item in view.order.backorders)
+
+
+def _ended_with_order(view: OrderView, request: CheckRequested) -> bool:
+    """Return whether the whole order was cancelled after the change. A scan of any label then reveals a shipment."""
+    has_shipped = any(parcel.warehouse() and parcel.has_left() for parcel in view.fulfillments.values())
+    is_cancelled = not (has_shipped or view.has_unshipped_goods())
+    return is_cancelled and view.order.is_stock_checked and request.cause in CHANGE_CAUSES
 
 
 def awaits_packer(view: OrderView, check: Check) -> bool:
@@ -316,3 +327,31 @@ _UNDEDUCTED_ACTION = (
 def _shortage(number: int, units: str, parcel: Fulfillment) -> str:
     told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
     return f"A write-off took {units} from parcel {number}, which may already be packed{told}"
+
+
+def removal_times(view: OrderView) -> dict[str, datetime]:
+    """Return the stock streams whose bookings `missed_by_counts` needs, each with the time of its first removal."""
+    times: dict[str, datetime] = {}
+    for number in view.fulfillments:
+        for stream, _, at in _removals(view, number):
+            times[stream] = min(at, times.get(stream, at))
+    return times
+
+
+def missed_by_counts(view: OrderView, number: int, bookings: Sequence[tuple[str, int, StockEvent]]) -> list[Units]:
+    """Return the removed units that may have been written off because they were still in the parcel's box."""
+    missed = []
+    for stream, units, at in _removals(view, number):
+        if has_doubtful_write_off([booking for name, _, booking in bookings if name == stream], at):
+            missed.append(units)
+    return missed
+
+
+def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]:
+    """Return the removed units that a count cannot know to be in the box, each with its stock stream and time."""
+    parcel = view.fulfillments[number]
+    removals = []
+    for _, request in open_requests(view, number):
+        if request.cause == "removal" and not (parcel.packed or _ended_with_order(view, request)):
+            removals += [(stock_stream(parcel.warehouse(), units.sku), units, request.at) for units in request.units]
+    return removals

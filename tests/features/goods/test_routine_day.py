@@ -109,10 +109,31 @@ def test_an_answer_does_not_ship_a_parcel_that_was_held_in_the_meantime(shop):
         shop.do(command)
 
 
-def test_a_change_is_listed_once_no_packer_is_left_to_ask(shop):
-    shop.do(SWAP_ALL)
+@CHANGES
+def test_a_changed_order_that_is_cancelled_is_listed_only_if_its_first_label_is_scanned(shop, change):
+    first_label = shop.view("o1").fulfillments[1].tracking
+    shop.do(change)
     shop.do(c.CancelOrder("o1"))
-    assert shop.items() == ["check-1-1"]
+    assert kinds(shop) == set()
+    shop.carrier.scan(first_label, "in_transit")
+    shop.advance(seconds=POLL_INTERVAL.total_seconds())
+    assert "shipped_after_cancel" in kinds(shop)
+
+
+@CHANGES
+def test_a_changed_order_that_is_cancelled_still_lists_its_packed_parcel(shop, change):
+    shop.do(PackParcel("o1", lines={1: 3, 2: 1}))
+    shop.do(change)
+    shop.do(c.CancelOrder("o1"))
+    assert shop.items() == ["check-1-packed"]
+
+
+@pytest.mark.parametrize(("packed_included", "expected"), [(True, set()), (False, {"parcel_check"})])
+def test_a_changed_order_that_is_cancelled_is_listed_if_a_count_may_have_missed_a_unit(shop, packed_included, expected):
+    shop.do(SWAP)
+    shop.do(c.CountStock("north", "pot", 9, packed_included=packed_included))
+    shop.do(c.CancelOrder("o1"))
+    assert kinds(shop) == expected
 
 
 def test_a_replaced_parcel_that_had_left_is_listed_after_the_answer(shop):

@@ -537,6 +537,7 @@ SHAPES_3: dict[str, dict[str, Any]] = {
     "AssignmentReduced": {**SHAPES_2["AssignmentReduced"], "waits_at?": "nonblank"},
     **{name: {**SHAPES_2[name], "name": "text"} for name in ("HoldPlaced", "HoldReleased")},
     "LabelPurchased": {**SHAPES_2["LabelPurchased"], "tracking_url?": "nonblank", "voidable?": "flag"},
+    "CancellationRequested": {**SHAPES_2["CancellationRequested"], "is_stock_checked?": "flag"},
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
 SHAPES_4: dict[str, dict[str, Any]] = {
