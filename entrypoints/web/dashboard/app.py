@@ -12,7 +12,7 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
-from orderwright.entrypoints.web.dashboard import products, rendering
+from orderwright.entrypoints.web.dashboard import item_wording, products, rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
@@ -122,6 +122,7 @@ class Dashboard:
             values = {**values, "order_id": builder.request.args.get("order", ORDER_IN_QUERY)}
         builder.form_action = builder.url(name, **values)
         context = RequestContext(request=builder.request, user=builder.user, services=self._services)
+        builder.protect = partial(item_wording.protect_user_texts, context, values.values())
         result = _call_view(route, context, values)
         if isinstance(result, Page):
             data = {**result.data, "unknown_sku": partial(products.unknown_sku, context)}

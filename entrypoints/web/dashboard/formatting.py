@@ -1,6 +1,7 @@
 """Format amounts, dates and times for the staff pages, which are in English and use the shop's time zone."""
 
 import re
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import UTC, date, datetime, tzinfo
 from functools import lru_cache
@@ -52,6 +53,13 @@ def readable(zone: tzinfo, sentence: str) -> str:
     writes "charge" for "capture" before an amount, and the singular or the plural for `unit(s)`.
     """
     return _MACHINE_FORMATS.sub(lambda match: _reformat(zone, match), sentence)
+
+
+def protect(sentence: str, find_texts: Callable[[], Iterable[str]]) -> str:
+    """Apply `verbatim` to the users' texts in a finished sentence. Only a sentence that could change needs them."""
+    for text in find_texts() if _MACHINE_FORMATS.search(sentence) else ():
+        sentence = sentence.replace(text, verbatim(text))
+    return sentence
 
 
 def verbatim(text: str) -> str:

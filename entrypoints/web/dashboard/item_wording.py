@@ -14,10 +14,10 @@ from orderwright.application.attention.queries import AttentionItem
 from orderwright.application.queries.display_formatting import describe_service
 from orderwright.domain.process.core.actions import ActionName
 from orderwright.domain.process.core.attention_item import Kind
-from orderwright.entrypoints.web.dashboard.formatting import readable
+from orderwright.entrypoints.web.dashboard.formatting import protect, readable
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext
 
-_BEFORE_SKU = r"(?:(?<=[0-9] x )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )|^(?=.* replaced a download))"
+_BEFORE_SKU = r"(?:(?<=[0-9] [x\N{MULTIPLICATION SIGN}] )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )|^(?=.* replaced a download))"
 _END_OF_SKU = r"(?=[,.;:)]?(?: |$))"
 _UNKNOWN_SKU = r".+?(?=, which no warehouse| for this order:)"
 _LONGEST_SKU = 64
@@ -47,6 +47,12 @@ def product_names(context: RequestContext, sentences: Iterable[str]) -> dict[str
             rest = sentence[start.end() :]
             skus |= {rest[: end.start()] for end in re.finditer(_END_OF_SKU, rest) if 0 < end.start() <= _LONGEST_SKU}
     return {sku: product.name for sku, product in context.services.runtime.queries.products.known(skus).items()}
+
+
+def protect_user_texts(context: RequestContext, path: Iterable[object], sentence: str) -> str:
+    """Keep `readable` from changing the known SKUs in a sentence, and what the user entered in the form or the URL."""
+    entered = [text for name, text in context.request.values.items() if name != "summary"]  # a review writes that field
+    return protect(sentence, lambda: [*entered, *map(str, path), *product_names(context, [sentence])])
 
 
 def in_shop_words(zone: tzinfo, sentence: str, names: Mapping[str, str]) -> str:

@@ -60,7 +60,7 @@ def environment(zone: tzinfo) -> Environment:
         "as_json": as_json,
         "money": formatting.money,
         "day": formatting.day,
-        "readable": partial(formatting.readable, zone),
+        "readable": pass_context(lambda context, text: formatting.readable(zone, context["protect"](text))),
         "shop_words": pass_context(partial(item_wording.template_filter, zone=zone)),
     }
     env.globals |= {"labels": display_text, "buttons": buttons, "version": version, "new_form_id": lambda: uuid4().hex}

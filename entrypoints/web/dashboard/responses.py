@@ -3,9 +3,10 @@
 This module adds the template variables that all pages use, and one-time status messages (flash messages).
 """
 
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import tzinfo
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import quote, unquote
 
 from werkzeug import Request, Response
@@ -17,9 +18,6 @@ from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME
 
-if TYPE_CHECKING:
-    from collections.abc import Mapping
-
 FLASH_COOKIE = "flash"
 WARNING_PREFIX = "!"
 ORDER_IN_QUERY = "-"
@@ -29,13 +27,14 @@ MAX_FLASH_LENGTH = 1_000
 
 @dataclass(slots=True)
 class ResponseBuilder:
-    """Builds the response to one request. `user` and `form_action` are set after authentication."""
+    """Builds the response to one request. The fields with defaults are set after authentication."""
 
     request: Request
     urls: MapAdapter
     zone: tzinfo
     user: CurrentUser | None = None
     form_action: str = ""
+    protect: Callable[[str], str] = str
 
     def can_access(self, route: str) -> bool:
         """Return whether the user's role permits this route."""
@@ -67,6 +66,7 @@ class ResponseBuilder:
             "flash": flash.removeprefix(WARNING_PREFIX),
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
             "form_action": self.form_action,
+            "protect": self.protect,
             "args": self.request.args,
             "submitted": {},
             "errors": {},
@@ -81,7 +81,7 @@ class ResponseBuilder:
     def redirect(self, result: Redirect) -> Response:
         """Redirect with a flash message, so that reloading the next page does not resubmit the form."""
         response = redirect(self.url(result.route, **result.values), 303)
-        message = (WARNING_PREFIX if result.is_warning else "") + result.message[:MAX_FLASH_LENGTH]
+        message = (WARNING_PREFIX if result.is_warning else "") + self.protect(result.message)[:MAX_FLASH_LENGTH]
         self.set_cookie(response, FLASH_COOKIE, quote(message), max_age=FLASH_MAX_AGE_S)
         return response
 

@@ -126,3 +126,14 @@ def test_a_sku_without_a_name_is_not_shown_as_the_product_whose_sku_it_starts_wi
     change(shop, c.CancelOrder("o1", lines={1: 1}))
     catch_up(database)
     assert f"take out 1 {TIMES} {sku}" in text(admin.get("/shipped/1/o1"))
+
+
+def test_a_sku_or_an_id_that_looks_like_an_amount_is_not_reformatted(shop, admin, database):
+    sku = "CARD EUR 25.00"
+    shop.receive(sku)
+    shop.place_lines("o1", OrderLine(number=1, sku=encode_id(sku), quantity=2, amount=1000))
+    drive(shop, lambda: "PickAccepted" in shop.event_types("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    events = text(admin.get("/order/o1?events=all"))
+    assert (f"2 x {sku}" in events, "€25.00" in events, "€10.00" in events) == (True, False, True)
+    assert "no order JPY 1200" in text(admin.get("/order/JPY 1200"))
