@@ -3,8 +3,9 @@
 Submitting an identical order again has no effect, so a caller can safely retry after a lost response or a database
 outage. This module rejects an order that reuses an existing ID with different content.
 
-An order's encryption key is committed just before the order, and only if its ID is free. If another process takes the
-ID in between, this module removes the key or email link again, so that a rejected order stores nothing.
+An order's encryption key is stored only if the order's ID is free. A new customer's key normally shares the order's
+commit; otherwise, the key or its email link is committed just before the order. If another process takes the ID in
+between, this module removes the key or email link again, so that a rejected order stores nothing.
 
 After the commit, this module notifies the workers through the message broker. If the broker fails, this module logs the
 error and pauses notifications. The orders are delayed but not lost, because the `orderwright relay` process notifies
@@ -48,6 +49,7 @@ TraceSubmissions = Callable[[Mapping[str, str]], AbstractContextManager[Mapping[
 
 COOLDOWN_S = 5.0
 MAX_SHARED_LINES = 100  # a larger order would delay the others in its commit
+MAX_BATCH_WITH_KEYS = 20  # larger batches store their keys first, while they wait for their turn to append
 KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
 
@@ -89,7 +91,7 @@ class Intake:
 
     Without a key store, personal data is not encrypted; use that only with test data. The payment check raises
     `CommandRefused` if the payment service can never charge the amount to the token. `before_storing` is called just
-    before each append and may block. `prune_keys` removes what no order needs from the keys of these owners.
+    before a batch is stored and may block. `prune_keys` removes what no order needs from the keys of these owners.
     `follow_up` returns further events of a new order, which are stored in the same commit.
     """
 
@@ -170,15 +172,24 @@ class Intake:
         parents = {order_id: parse_traceparent(traceparents[index]) for order_id, index in first_by_id.items()}
         with self._trace(parents) as traces:
             requests = {index: self._append_request(events[index], traces[order_id]) for order_id, index in new.items()}
-            owners: dict[int, str] = {}
+            new_keys = drafts.new_rows(requests) if drafts and len(batch) <= MAX_BATCH_WITH_KEYS else {}
+            owners = {index: row.owner for index, row in new_keys.items()}
             created: dict[str, Order] = {}
             try:
+                if new_keys:  # the orders that lose a race for a key or an ID continue below
+                    self._before_storing()
+                    with_keys = [replace(request, new_key=new_keys.get(index)) for index, request in requests.items()]
+                    created = self._append([events[index] for index in requests], with_keys, keys_fetched_at)
+                    requests = {index: requests[index] for index in requests if events[index].order_id not in created}
                 for index, key in _store_keys(drafts, requests):
                     owners[index] = key.owner
                     if key.owner != events[index].customer:  # another process created this customer's key first
                         events[index] = self._event(batch[index], now, key, recipes)
                         requests[index] = self._append_request(events[index], traces[events[index].order_id])
-                created = self._append([events[index] for index in requests], list(requests.values()), keys_fetched_at)
+                if not new_keys:
+                    self._before_storing()
+                remaining = [events[index] for index in requests]
+                created |= self._append(remaining, list(requests.values()), keys_fetched_at)
             finally:
                 for index in (index for index in owners if events[index].order_id not in created):
                     self._unused_keys[hash(customer_identity(batch[index]))] = owners[index]
@@ -263,7 +274,6 @@ class Intake:
         self, placed: Sequence[OrderPlaced], requests: Sequence[AppendRequest], keys_fetched_at: float
     ) -> dict[str, Order]:
         """Append the events and return the newly created orders by ID."""
-        self._before_storing()
         if not requests:
             return {}
         if self._clock() - keys_fetched_at > KEY_TTL_S:

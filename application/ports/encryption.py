@@ -5,7 +5,7 @@ from typing import Protocol
 
 import msgspec
 
-from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
+from orderwright.domain.personal import CustomerIdentity, KeyRow, Note, Person, Sealed
 
 REDACTED_PLACEHOLDER = "sealed"
 """Shown in place of personal data that the reader may not see."""
@@ -50,6 +50,9 @@ class KeyDrafts(Protocol):
 
     def is_stored(self, index: int) -> bool:
         """Return whether the key and its links to the identity's email address and names already exist."""
+
+    def new_rows(self, indexes: Collection[int]) -> Mapping[int, KeyRow]:
+        """Return the keys that these identities lack, if the event store can add them and nothing else is missing."""
 
     def store(self, indexes: Sequence[int]) -> Sequence[CustomerKey]:
         """Commit these keys and links. Return the keys, which differ if another process created one first."""

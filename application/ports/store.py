@@ -17,6 +17,7 @@ from msgspec import Struct
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.shipping_labels import EncryptedLabel
+from orderwright.domain.personal import KeyRow
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
 
@@ -79,6 +80,8 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     - `due_now`: orders whose waiting `allocate` jobs become due because stock arrived.
     - `revived`: dead jobs that an operator retries. They become due now, with attempt and crash counts reset.
     - `label_files`: files by key. They are stored even if the request is rejected, because their labels are paid for.
+    - `new_key`: a new customer's key. It is stored even if the request is rejected. If the customer already has a key,
+      all requests of the batch get a conflict.
     """
 
     lock: str
@@ -92,6 +95,7 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     due_now: Sequence[str] = ()
     revived: Sequence[JobKey] = ()
     label_files: Mapping[str, EncryptedLabel] = {}
+    new_key: KeyRow | None = None
 
     def is_noop(self) -> bool:
         """Return True if the request would change nothing."""

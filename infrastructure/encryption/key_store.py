@@ -244,13 +244,15 @@ class KeyDrafts:
         has_email = not self.emails[index] or self.emails[index] in row.emails
         return row.lookup in self.found and has_email and not row.lacks_names(self.name_hashes[index])
 
+    def new_rows(self, indexes: Collection[int]) -> dict[int, KeyRow]:
+        if self.existing_orders is None:  # the keys have their own database login
+            return {}
+        missing = [index for index in indexes if not self.is_stored(index)]
+        new_customers = {self.rows[index].lookup for index in missing} - self.found.keys()
+        return {index: self._linked_row(index) for index in missing} if len(new_customers) == len(missing) else {}
+
     def store(self, indexes: Sequence[int]) -> list[PersonKey]:
-        new = {}
-        for index in indexes:
-            row = self.rows[index]
-            if row.lookup not in self.found:
-                emails = (self.emails[index],) if self.emails[index] else ()
-                new[row.lookup] = replace(row, emails=emails, name_hashes=self.name_hashes[index])
+        new = {row.lookup: row for row in map(self._linked_row, indexes) if row.lookup not in self.found}
         stored = {**self.found, **self.table.add(list(new.values()))} if new else self.found
         missing_emails = defaultdict[str, set[bytes]](set)  # a customer may use several addresses in one batch
         missing_names = defaultdict[str, set[int]](set)
@@ -267,6 +269,10 @@ class KeyDrafts:
         if missing_names:
             self.table.add_names(missing_names)
         return keys
+
+    def _linked_row(self, index: int) -> KeyRow:
+        emails = (self.emails[index],) if self.emails[index] else ()
+        return replace(self.rows[index], emails=emails, name_hashes=self.name_hashes[index])
 
 
 @dataclass(slots=True, kw_only=True)

@@ -1,6 +1,6 @@
 """Stores the recipes of bundles in PostgreSQL."""
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -8,7 +8,7 @@ import msgspec
 
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Recipe, Recipes
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.database import Connection, fetch_all
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
@@ -23,10 +23,14 @@ class PostgresBundles:
         self._connection = connection
 
     def recipes(self, skus: Collection[str]) -> Recipes:
-        return self._read("recipes", {"skus": Texts(skus)}) if skus else {}
+        if not skus:
+            return {}
+        with self._connection() as connection:
+            return _recipes(fetch_all(connection, _SQL["recipes"], {"skus": Texts(skus)}))
 
     def page(self, after: str = "", limit: int | None = None) -> Recipes:
-        return self._read("page", {"after": after, "limit": limit})
+        with self._connection() as connection:
+            return _recipes(connection.execute(_SQL["page"], {"after": after, "limit": limit}, prepare=False))
 
     def save(self, changes: Sequence[RecipeChange], actor: str) -> None:
         arguments = {
@@ -38,7 +42,6 @@ class PostgresBundles:
         with self._connection() as connection:
             connection.execute(_SQL["save"], arguments, prepare=False)
 
-    def _read(self, name: str, arguments: Mapping[str, Any]) -> Recipes:
-        with self._connection() as connection:
-            # Not prepared, because a plan cached while the table was small would scan all of it.
-            return {sku: _decode(recipe) for sku, recipe in connection.execute(_SQL[name], arguments, prepare=False)}
+
+def _recipes(rows: Iterable[tuple[Any, ...]]) -> Recipes:
+    return {sku: _decode(recipe) for sku, recipe in rows}

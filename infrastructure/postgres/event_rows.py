@@ -85,6 +85,9 @@ class AppendCall:
         self._rejected: dict[int, AppendResult] = {}
         self._duplicates = find_duplicates(requests)
         self.label_files = {key: file for request in requests for key, file in request.label_files.items()}
+        self.new_keys = [request.new_key for request in requests if request.new_key]
+        if self.new_keys and self.label_files:
+            raise ValueError("one append cannot have both `new_key` and `label_files`")
         self._batch["groups"] = _dependency_groups(requests, self._duplicates)
         if holder:
             self._batch.update(holder=holder.id, epoch=holder.epoch)
@@ -110,6 +113,10 @@ class AppendCall:
         for index, first in self._duplicates.items():
             results[index] = repeated if results[first] == appended else results[first]
         return results
+
+    def all_conflicts(self) -> list[AppendResult]:
+        """Return the results of a call that appended nothing."""
+        return [AppendResult(outcome="conflict")] * len(self._batch["groups"])
 
     def arguments(self) -> dict[str, Any]:
         """Return the named parameters of the `append` statement."""

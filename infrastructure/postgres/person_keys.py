@@ -54,15 +54,7 @@ class PostgresPersonKeys:
         return {row.lookup: row for row in rows if row.master}, {row.owner for row in rows if not row.master}
 
     def add(self, rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
-        columns: dict[str, list[Any]] = {
-            "owners": [row.owner for row in rows],
-            "lookups": [row.lookup for row in rows],
-            "wrapped": [row.wrapped for row in rows],
-            "masters": [row.master for row in rows],
-            "names": [row.name for row in rows],
-            "emails": [row.emails[0] if row.emails else None for row in rows],
-            "hashes": Texts([_array_literal(row.name_hashes) for row in rows]),
-        }
+        columns = key_columns(rows)
         if self._execute("add", columns) == len(rows):
             return {row.lookup: row for row in rows}
         return self.find(columns["lookups"])
@@ -166,6 +158,19 @@ class PostgresPersonKeys:
             )
             for owner, lookup, wrapped, master, emails, name, name_hashes in rows
         ]
+
+
+def key_columns(rows: Sequence[KeyRow]) -> dict[str, list[Any]]:
+    """Return the named parameters of a statement that inserts new keys."""
+    return {
+        "owners": Texts(row.owner for row in rows),
+        "lookups": [row.lookup for row in rows],
+        "wrapped": [row.wrapped for row in rows],
+        "masters": Texts(row.master for row in rows),
+        "names": Texts(row.name for row in rows),
+        "emails": [row.emails[0] if row.emails else None for row in rows],
+        "hashes": Texts(_array_literal(row.name_hashes) for row in rows),
+    }
 
 
 def _array_literal(hashes: Collection[int]) -> str:

@@ -30,7 +30,7 @@ from orderwright.infrastructure.postgres.event_rows import AppendCall, Integers,
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.outgoing_webhooks import PostgresOutgoingWebhooks
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
-from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
+from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys, key_columns
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.restores import PostgresRestores
 from orderwright.infrastructure.postgres.shipping_labels import PostgresCarrierShipments, PostgresLabelFiles
@@ -225,8 +225,14 @@ class PostgresStore(PostgresJobQueue):
         if call.label_files:
             statement = _SQL["append_with_label_files"]
             arguments |= self.label_files.arguments(call.label_files)
+        elif call.new_keys:
+            statement = _SQL["append_with_keys"]
+            arguments |= key_columns(call.new_keys)
+        rows = fetch_all(connection, statement, arguments)
+        if not rows:
+            return call.all_conflicts()
         rejected: dict[int, AppendResult] = {}
-        for index, outcome, stream, expected, current, at, *_ in fetch_all(connection, statement, arguments):
+        for index, outcome, stream, expected, current, at, *_ in rows:
             if index >= 0:
                 rejected[index] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:

@@ -9,6 +9,20 @@ SELECT unit, outcome, stream, expected, current, at, CASE WHEN unit = -1 THEN st
     %(keys)b, %(owners)b, %(media_types)b, %(ciphertexts)b::bytea[], %(retention_days)s::integer) END
 FROM append_batch(%(batch)b)
 
+-- If another process has created one of the keys first, this statement appends nothing and returns no row.
+-- name: append_with_keys
+WITH added AS (
+    INSERT INTO person_keys (owner, lookup, wrapped, master, name, emails, name_hashes)
+    SELECT n.owner, n.lookup, n.wrapped, n.master, n.name, array_remove(ARRAY[n.email], NULL), n.hashes::bigint[]
+    FROM unnest(%(owners)b::text[], %(lookups)b::bytea[], %(wrapped)b::bytea[], %(masters)b::text[], %(names)b::text[],
+        %(emails)b::bytea[], %(hashes)b::text[]) AS n(owner, lookup, wrapped, master, name, email, hashes)
+    ORDER BY n.lookup -- a fixed order prevents deadlocks
+    ON CONFLICT DO NOTHING
+    RETURNING 1)
+SELECT unit, outcome, stream, expected, current, at
+FROM (SELECT %(batch)b AS batch FROM added HAVING count(*) = cardinality(%(owners)b::text[])) AS complete,
+    append_batch(complete.batch)
+
 -- name: lock
 SELECT e.position, e.stream, e.version, e.type, e.schema, e.data, e.meta, e.recorded_at
 FROM lock_and_read(%(keys)b::text[], %(streams)b::text[], %(after)b::integer[]) AS e

@@ -141,6 +141,7 @@ class MemoryTransaction:
 
 def _validate(units: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
     for request in units:
+        assert request.new_key is None, "only the PostgreSQL store shares its tables with the customer keys"
         if request.carried and holder is None:
             raise ValueError("`holder` is required when a request has `carried` jobs")
         for text in (

@@ -75,6 +75,30 @@ def test_the_loser_of_a_race_leaves_nothing(site, retried):
     assert len(site.readable_orders()) == 4
 
 
+def test_an_order_uses_the_key_that_another_process_created_first(site):
+    mine = [site.order("A", "Bruno", customer_id="c1", email=BRUNO), site.order("B", customer_id="c2")]
+    with site.runtime() as runtime:
+        slow = intake(runtime, before_storing=lambda: site.submit(site.order("FIRST", customer_id="c1")))
+        slow._clock = lambda: 0
+        outcomes = slow.accept([parse_order(text.encode()) for text in mine])
+    assert [type(outcome).__name__ for outcome in outcomes] == ["Accepted", "Accepted"]
+    assert (len(site.sql(KEYS)), site.readable_orders()) == (2, {"FIRST", "A", "B"})
+    assert site.linked(BRUNO) == site.named("Bruno") != []
+    assert site.sql("SELECT count(DISTINCT data ->> 'customer') FROM events WHERE type = 'OrderPlaced'") == [(2,)]
+
+
+@pytest.mark.parametrize("keys_url", [False, True])
+def test_a_new_key_shares_the_commit_of_its_order_unless_it_has_its_own_login(site, keys_url, monkeypatch):
+    monkeypatch.setattr("orderwright.application.intake.accept.KEY_TTL_S", 60)
+    if keys_url:
+        monkeypatch.setenv("ORDERWRIGHT_KEYS_URL", site.database)
+    with site.runtime() as runtime:
+        intake(runtime).accept([parse_order(site.order("A", "Bruno", email=BRUNO).encode())])
+    assert site.sql("SELECT count(*) FROM events e JOIN person_keys k ON k.xmin = e.xmin") == [(0 if keys_url else 1,)]
+    assert site.readable_orders() == {"A"}
+    assert site.linked(BRUNO) == site.named("Bruno") != []
+
+
 def test_export_and_erasure_do_not_follow_an_old_link_to_another_person(site):
     site.deliver(site.order("1001"), site.order("1002", customer_id="c1"), site.order("B", "Bruno", email=BRUNO))
     add_old_links(site, CustomerIdentity(order_id="1001", email=BRUNO), CustomerIdentity(customer_id="c1", email=BRUNO))
