@@ -5,22 +5,15 @@ use. Code outside this package must access the database through `runtime.queries
 `runtime.storage`. This package imports its exports lazily so that the CLI starts quickly.
 """
 
+from pkgutil import resolve_name
 from typing import TYPE_CHECKING
 
-from orderwright.entrypoints.lazy_imports import loader
-
 if TYPE_CHECKING:
-    from orderwright.application.ports.messaging import DEAD_QUEUE as DEAD_QUEUE
-    from orderwright.application.ports.messaging import INTAKE_QUEUE as INTAKE_QUEUE
-    from orderwright.entrypoints.bootstrap import processes as processes
     from orderwright.entrypoints.bootstrap.dependency_container import Runtime as Runtime
-    from orderwright.entrypoints.bootstrap.process_config import settings_of as settings_of
-    from orderwright.entrypoints.bootstrap.projections import Projections as Projections
     from orderwright.infrastructure.embedded.shared_server import stop_left_behind as stop_left_behind
     from orderwright.infrastructure.gateways.missing_settings import missing_settings as missing_settings
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.messaging.admin import broker_definitions as broker_definitions
-    from orderwright.infrastructure.messaging.wakeups import QUEUES as QUEUES
     from orderwright.infrastructure.outbox import writer as outbox_writer
     from orderwright.infrastructure.postgres.migration_files import migration_sql as migration_sql
     from orderwright.infrastructure.postgres.web_users import WebUsers as WebUsers
@@ -29,23 +22,21 @@ if TYPE_CHECKING:
 
 __all__ = ["outbox_writer", "service_protocol"]  # besides the names that are imported `as` themselves
 
-__getattr__ = loader(
-    __name__,
-    {
-        "infrastructure.embedded.shared_server": ("stop_left_behind",),
-        "infrastructure.gateways.missing_settings": ("missing_settings",),
-        "infrastructure.postgres.web_users": ("WebUsers",),
-        "infrastructure.tls_warning": ("is_local_host",),
-        "infrastructure.serialization.json_schemas": ("export_schemas",),
-        "infrastructure.messaging.admin": ("broker_definitions",),
-        "application.ports.messaging": ("DEAD_QUEUE", "INTAKE_QUEUE"),
-        "infrastructure.messaging.wakeups": ("QUEUES",),
-        "infrastructure.postgres.migration_files": ("migration_sql",),
-        "entrypoints.bootstrap.dependency_container": ("Runtime",),
-        "entrypoints.bootstrap.projections": ("Projections",),
-        "entrypoints.bootstrap.process_config": ("settings_of",),
-    },
-    outbox_writer="infrastructure.outbox.writer",
-    processes="entrypoints.bootstrap.processes",
-    service_protocol="infrastructure.gateways.openapi:document",
-)
+_LOCATIONS = {
+    "Runtime": "entrypoints.bootstrap.dependency_container:Runtime",
+    "WebUsers": "infrastructure.postgres.web_users:WebUsers",
+    "broker_definitions": "infrastructure.messaging.admin:broker_definitions",
+    "export_schemas": "infrastructure.serialization.json_schemas:export_schemas",
+    "is_local_host": "infrastructure.tls_warning:is_local_host",
+    "migration_sql": "infrastructure.postgres.migration_files:migration_sql",
+    "missing_settings": "infrastructure.gateways.missing_settings:missing_settings",
+    "outbox_writer": "infrastructure.outbox.writer:",
+    "service_protocol": "infrastructure.gateways.openapi:document",
+    "stop_left_behind": "infrastructure.embedded.shared_server:stop_left_behind",
+}
+
+
+def __getattr__(name: str) -> object:
+    if name not in _LOCATIONS:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return resolve_name(f"orderwright.{_LOCATIONS[name]}")

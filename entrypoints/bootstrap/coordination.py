@@ -4,7 +4,7 @@ A lease is a distributed lock that expires. A live setting is a setting that can
 both use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from datetime import datetime, timedelta
 from functools import partial
@@ -16,7 +16,6 @@ from uuid import uuid4
 import structlog
 from structlog.typing import FilteringBoundLogger
 
-from orderwright.application.breakers.model import BreakerStore
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.breakers.rate_limiter import CallRates
 from orderwright.application.breakers.shared_breakers import SharedBreakers
@@ -31,6 +30,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.custom_steps.scheduling import dependency_name
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
@@ -66,12 +66,25 @@ class Coordination:
         return self._table().rows()
 
     def cluster(self) -> ClusterStatus | None:
-        """Return the status of each etcd member, or None without etcd."""
-        return etcd_cluster(self._settings)
+        """Return the status of each etcd member, or None without etcd. Raises `Misconfigured`."""
+        if self._settings.coordination_url is None:
+            return None
+        etcd(self._settings).close()  # reports missing or insecure configuration
+        from orderwright.infrastructure.etcd.health import check_cluster
+
+        return check_cluster(_access(self._settings))
 
     def epoch_status(self) -> EpochStatus | None:
         """Return the highest fencing tokens in etcd and PostgreSQL, or None without etcd."""
-        return epoch_status(self._settings, self._storage.direct_dsn())
+        if self._settings.coordination_url is None:
+            return None
+        from orderwright.infrastructure.etcd.health import min_next_epoch
+        from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
+
+        with closing(etcd(self._settings)) as client:
+            # Read PostgreSQL first, so that a lease issued meanwhile causes no false alarm.
+            fenced = FencingTokens(self._storage.direct_dsn()).highest_external_token()
+            return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
 
     def _table(self) -> LeaseStore:
         self._storage.migrated_dsn()
@@ -103,38 +116,6 @@ def etcd_settings(settings: Settings) -> "EtcdSettings":
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
     return EtcdSettings(client)
-
-
-def etcd_identity(settings: Settings) -> str:
-    """Identify the cluster and key prefix, independently of endpoint order and TLS."""
-    from orderwright.infrastructure.etcd.connection_settings import parse_url
-
-    endpoints, _ = parse_url(settings.coordination_url or "")
-    return f"{','.join(sorted(map(str, endpoints)))}/{settings.etcd_prefix}"
-
-
-def etcd_cluster(settings: Settings) -> ClusterStatus | None:
-    """Return the cluster's status, or None without etcd. Raises `Misconfigured`."""
-    if settings.coordination_url is None:
-        return None
-    etcd(settings).close()  # reports missing or insecure configuration
-    from orderwright.infrastructure.etcd.health import check_cluster
-
-    return check_cluster(_access(settings))
-
-
-def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
-    """Read the highest fencing tokens in etcd and PostgreSQL. Returns None without etcd."""
-    if settings.coordination_url is None:
-        return None
-    with closing(etcd(settings)) as client:
-        from orderwright.infrastructure.etcd.health import min_next_epoch
-        from orderwright.infrastructure.postgres.fencing_tokens import FencingTokens
-
-        fenced = FencingTokens(
-            direct
-        ).highest_external_token()  # read first, so that a lease issued meanwhile causes no false alarm
-        return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
 
 
 def etcd(settings: Settings) -> "Etcd":
@@ -194,10 +175,6 @@ class LiveSettings:
         """Return the editor that operators use to change settings."""
         return SettingsEditor(self.store(), partial(validate_overrides, self._settings))
 
-    def subscribe(self) -> Callable[[int, float], Revision | None]:
-        """Return a function of (version, timeout in seconds) that waits for a newer revision."""
-        return self.store().wait
-
     def restore(self, *, who: str, why: str) -> Revision:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         cached = revision_to_restore(self.cache, uses_etcd=self._settings.coordination_url is not None)
@@ -221,9 +198,12 @@ class LiveSettings:
         return FileSettingsCache(self._settings.data_dir / f"settings-{name}.json")
 
     def _store_name(self) -> str:
-        """Return an identifier for the store that is stable across password and TLS changes."""
+        """Return an identifier for the store that is independent of the password, TLS and the order of etcd members."""
         if self._settings.coordination_url is not None:
-            return etcd_identity(self._settings)
+            from orderwright.infrastructure.etcd.connection_settings import parse_url
+
+            endpoints, _ = parse_url(self._settings.coordination_url)
+            return f"{','.join(sorted(map(str, endpoints)))}/{self._settings.etcd_prefix}"
         if self._settings.database_url is None:
             return "embedded"
         return database_identity(self._storage.direct_dsn())
@@ -240,7 +220,7 @@ class BreakerFactory:
     def breakers(self, process_type: str) -> SharedBreakers:
         """Create this process's view of the shared circuit breakers."""
         return SharedBreakers(
-            self._breaker_store(),
+            PostgresBreakers(self._database()),
             process=default_name(process_type),
             limits=breaker_limits(self._settings),
             restore_attempts=self._storage.store().restore_attempts,
@@ -251,7 +231,7 @@ class BreakerFactory:
         """Create the operator interface to the breakers, using the current live thresholds."""
         limits = breaker_limits(self._live.current().settings)
         return BreakerControl(
-            self._breaker_store(),
+            PostgresBreakers(self._database()),
             limits,
             process=default_name("cli"),
             exclude_outage_time=self._exclude_outage_time,
@@ -270,7 +250,6 @@ class BreakerFactory:
     def _custom_step_dependencies(self) -> Iterator[str]:
         """Import the shop's steps when their names are first needed. A process without that code lists none."""
         from orderwright.application.custom_steps.definition import load_steps
-        from orderwright.domain.process.custom_steps.scheduling import dependency_name
 
         with suppress(Misconfigured):
             yield from map(dependency_name, load_steps(self._settings.custom_steps))
@@ -278,9 +257,6 @@ class BreakerFactory:
     def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         """Delegate to the event store, which is opened lazily because this is rarely needed."""
         return self._storage.store().exclude_outage_time(steps, began, ended)
-
-    def _breaker_store(self) -> BreakerStore:
-        return PostgresBreakers(self._database())
 
     @once
     def _database(self) -> Database:

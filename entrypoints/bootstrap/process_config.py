@@ -4,14 +4,13 @@ import os
 import socket
 from collections.abc import Mapping
 from datetime import timedelta
-from pathlib import Path
 from typing import Literal
 
 from orderwright.application.breakers.model import Limits
 from orderwright.application.business_rules import HoldRule, WarehouseRule, check_rule
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.runtime_settings import EffectiveSettings
-from orderwright.application.settings.startup_settings import Settings, load
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
@@ -114,11 +113,6 @@ def retries(settings: Settings) -> RetryTable:
         for name, rule in settings.retries.items()
     }
     return RetryTable(default=common, overrides=overrides)
-
-
-def settings_of(file: Path) -> Settings:
-    """Load settings from one file, ignoring environment variables."""
-    return load(environment={}, file=file)[0]
 
 
 def policy(settings: Settings) -> Policy:

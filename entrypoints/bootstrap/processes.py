@@ -105,13 +105,11 @@ def intake(
     )
 
 
-def intake_process(
-    runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None
-) -> "IntakeConsumer | IntakeWithOutbox":
+def intake_process(runtime: "Runtime", heartbeat: HeartbeatPort | None = None) -> "IntakeConsumer | IntakeWithOutbox":
     """Build the process that accepts orders from the broker and, if one is configured, from the outbox."""
     from orderwright.workers.intake.outbox_forwarder import IntakeWithOutbox
 
-    consumer, forwarder = intake_consumer(runtime, heartbeat=heartbeat), outbox_forwarder(runtime)
+    consumer, forwarder = intake_consumer(runtime, heartbeat), outbox_forwarder(runtime)
     return IntakeWithOutbox(consumer, forwarder) if forwarder else consumer
 
 
@@ -127,7 +125,7 @@ def outbox_forwarder(runtime: "Runtime") -> "OutboxForwarder | None":
     )
 
 
-def intake_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None) -> "IntakeConsumer":
+def intake_consumer(runtime: "Runtime", heartbeat: HeartbeatPort | None = None) -> "IntakeConsumer":
     """Build the consumer for orders submitted through the broker."""
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.replies import ReplySender
@@ -155,7 +153,7 @@ def intake_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = Non
     return process
 
 
-def dead_letter_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None = None) -> DeadLetterConsumer:
+def dead_letter_consumer(runtime: "Runtime", heartbeat: HeartbeatPort | None = None) -> DeadLetterConsumer:
     """Build the consumer that encrypts and stores the broker's dead letters."""
     runtime.storage.key_store()
     broker = runtime.messaging.broker_with_queues()
@@ -172,7 +170,7 @@ def dead_letter_consumer(runtime: "Runtime", *, heartbeat: HeartbeatPort | None 
 
 
 def projector(
-    runtime: "Runtime", *, partitions: int | None = None, heartbeat: HeartbeatPort | None = None
+    runtime: "Runtime", heartbeat: HeartbeatPort | None = None, *, partitions: int | None = None
 ) -> Projector:
     """Build a projector. `partitions`, if given, changes the partition count of every read model."""
     projections = runtime.storage.projections()
@@ -181,13 +179,11 @@ def projector(
     return projections.projector(runtime.coordination.leases("projector"), heartbeat, runtime.storage.append_listener())
 
 
-def relay(runtime: "Runtime", *, partitions: int | None = None, heartbeat: HeartbeatPort | None = None) -> Relay:
+def relay(runtime: "Runtime", heartbeat: HeartbeatPort | None = None, *, partitions: int | None = None) -> Relay:
     """Build a relay, which notifies workers of due jobs. `partitions`, if given, changes the partition count."""
-    store, wake_ups, breakers = (
-        runtime.storage.store(),
-        runtime.messaging.wake_ups(),
-        runtime.breakers.breakers("relay"),
-    )
+    store = runtime.storage.store()
+    wake_ups = runtime.messaging.wake_ups()
+    breakers = runtime.breakers.breakers("relay")
     if partitions is not None:
         store.set_partitions("relay", partitions)
     assigner = RelayAssigner(runtime.coordination.leases("relay"), lambda: store.partitions("relay"))

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
@@ -61,8 +61,7 @@ class Queries:
         self._dead_letters = dead_letters
         self._stall = TtlCache(STALL_TTL_S, self._find_stall)
 
-    @property
-    @once
+    @cached_property
     def attention(self) -> "AttentionQuery":
         from orderwright.application.attention.queries import AttentionQuery
 
@@ -82,8 +81,7 @@ class Queries:
 
         return OverdueDeliveries(self.now(), self._settings.zone)
 
-    @property
-    @once
+    @cached_property
     def order_detail(self) -> "OrderDetailQuery":
         from orderwright.application.orders.order_detail import OrderDetailQuery
 
@@ -106,8 +104,7 @@ class Queries:
         rules = promise_rules(self._settings, knows_warehouses=knows_warehouses)
         return PromiseQuery(models=self._storage.read_models(), rules=rules, now=self.now)
 
-    @property
-    @once
+    @cached_property
     def orders(self) -> "OrderListQuery":
         from orderwright.application.orders.order_list import OrderListQuery
 
@@ -118,22 +115,19 @@ class Queries:
             stall=self._stall,
         )
 
-    @property
-    @once
+    @cached_property
     def stock(self) -> "StockQuery":
         from orderwright.application.stock.queries import StockQuery
 
         return StockQuery(models=self._storage.read_models())
 
-    @property
-    @once
+    @cached_property
     def products(self) -> "ProductQuery":
         from orderwright.application.stock.products import ProductQuery
 
         return ProductQuery.of(self._settings, self.stock, self._storage.store().bundles)
 
-    @property
-    @once
+    @cached_property
     def pick_list(self) -> "PickListQuery":
         from orderwright.application.shipping.pick_list import PickListQuery
 
@@ -144,8 +138,7 @@ class Queries:
             products=self.products,
         )
 
-    @property
-    @once
+    @cached_property
     def pick_list_pages(self) -> "PickListPages":
         from orderwright.application.shipping.pick_list_pages import PickListPages
 
@@ -157,15 +150,13 @@ class Queries:
         models = self._storage.read_models()
         return shop_day(models, self.pick_list_pages, self.now(), self._settings.zone, self._shop_history)
 
-    @property
-    @once
+    @cached_property
     def _shop_history(self) -> "Callable[[datetime], History]":
         from orderwright.application.reports.shop_day import history
 
         return lru_cache(maxsize=1)(partial(history, self._storage.read_models(), self._settings.zone))
 
-    @property
-    @once
+    @cached_property
     def returns(self) -> "ReturnsQuery":
         from orderwright.application.returns.queries import ReturnsQuery
 
@@ -183,15 +174,13 @@ class Queries:
     def label_documents(self) -> "LabelDocuments":
         return self._storage.label_documents()
 
-    @property
-    @once
+    @cached_property
     def jobs(self) -> "JobQuery":
         from orderwright.application.queries.jobs import JobQuery
 
         return JobQuery(store=self._storage.store(), diagnosis=self._storage.diagnosis(), policy=policy(self._settings))
 
-    @property
-    @once
+    @cached_property
     def pipeline(self) -> "PipelineQuery":
         from orderwright.application.doctor.pipeline_overview import PipelineQuery
 
@@ -216,8 +205,7 @@ class Queries:
         breakers = self._breakers.control().view(f"shop:{shop.name}" for shop in health)
         return statuses(self._settings.shops, health, breakers, self.now())
 
-    @property
-    @once
+    @cached_property
     def audit_log(self) -> "AuditLogQuery":
         from orderwright.application.queries.audit_log import AuditLogQuery
 
@@ -231,15 +219,13 @@ class Queries:
             ),
         )
 
-    @property
-    @once
+    @cached_property
     def dead_letter(self) -> "DeadLetterQuery":
         from orderwright.application.dead_letters.dead_letter_detail import DeadLetterQuery
 
         return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.display_key_store)
 
-    @property
-    @once
+    @cached_property
     def reconciliation(self) -> "ReconciliationQuery":
         from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 

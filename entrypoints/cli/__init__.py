@@ -52,10 +52,20 @@ def main() -> None:
 def _load_read_command(module: str) -> None:
     """Load a command without the others, and without optional packages that a user's own code could rely on."""
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")  # finding them reads the metadata of every package
-    from orderwright.entrypoints.lazy_imports import import_without
-
-    import_without("structlog", optional="rich")  # for a traceback format that our logs do not use
+    _import_without("structlog", optional="rich")  # for a traceback format that our logs do not use
     import_module(f"{__name__}.{module}")
+
+
+def _import_without(module: str, *, optional: str) -> None:
+    """Import a module as if its optional dependency were not installed. Other modules can still import that later."""
+    if optional in sys.modules:
+        import_module(module)
+        return
+    sys.modules[optional] = None  # type: ignore[assignment]  # makes the import raise ImportError
+    try:
+        import_module(module)
+    finally:
+        del sys.modules[optional]
 
 
 def _run_command() -> None:

@@ -7,11 +7,13 @@ import os
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Protocol
 from weakref import WeakKeyDictionary
 
 import typer
 
+from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage, error_message, is_thread_limit_error
@@ -22,7 +24,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
-    from orderwright.domain.process.core.jobs import Step
     from orderwright.entrypoints.bootstrap import Runtime
 
 THREAD_ROLES = WeakKeyDictionary[threading.Thread, str | None]()  # only `orderwright run` assigns roles
@@ -55,7 +56,6 @@ class BackgroundProcess(Protocol):
     """A long-running process. `run` blocks until `stop` is called, and returns False if shutdown timed out."""
 
     def run(self) -> bool | None: ...
-
     def stop(self) -> None: ...
 
 
@@ -113,12 +113,7 @@ def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = 
     """Notify the workers when retries and timers are due, and notify them again of jobs that no worker has claimed."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(
-        cli,
-        "relay",
-        lambda runtime, heartbeat: processes.relay(runtime, partitions=partitions, heartbeat=heartbeat),
-        with_parent=with_parent,
-    )
+    return serve(cli, "relay", partial(processes.relay, partitions=partitions), with_parent=with_parent)
 
 
 @command(app, "projector")
@@ -130,12 +125,7 @@ def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParen
     """
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(
-        cli,
-        "projector",
-        lambda runtime, heartbeat: processes.projector(runtime, partitions=partitions, heartbeat=heartbeat),
-        with_parent=with_parent,
-    )
+    return serve(cli, "projector", partial(processes.projector, partitions=partitions), with_parent=with_parent)
 
 
 @command(app, "intake")
@@ -143,12 +133,7 @@ def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
     """Accept orders from the broker queue `ow_orders` and, if outbox_url is set, from your application's outbox."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(
-        cli,
-        "intake",
-        lambda runtime, heartbeat: processes.intake_process(runtime, heartbeat=heartbeat),
-        with_parent=with_parent,
-    )
+    return serve(cli, "intake", processes.intake_process, with_parent=with_parent)
 
 
 @command(app, "dlq-consumer")
@@ -156,17 +141,10 @@ def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
     """Move failed messages from the broker's dead-letter queue to the database."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(
-        cli,
-        "keeper",
-        lambda runtime, heartbeat: processes.dead_letter_consumer(runtime, heartbeat=heartbeat),
-        with_parent=with_parent,
-    )
+    return serve(cli, "keeper", processes.dead_letter_consumer, with_parent=with_parent)
 
 
-def _parse_steps(text: str) -> "list[Step]":
-    from orderwright.domain.process.core.jobs import Step
-
+def _parse_steps(text: str) -> list[Step]:
     names = [name.strip() for name in text.split(",") if name.strip()]
     steps = {step.value: step for step in Step}
     for name in names:

@@ -8,6 +8,7 @@ import typer
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.output import emit_object
 
 app = group("broker", "Create and check message queues, and export RabbitMQ definitions.")
 
@@ -66,6 +67,5 @@ def definitions(
     The management plugin is not required. Passwords are printed only as hashes.
     """
     from orderwright.entrypoints.bootstrap import broker_definitions
-    from orderwright.entrypoints.cli.output import emit_object
 
     emit_object(broker_definitions(vhost=vhost, nodes=nodes, max_length=max_length, passwords=passwords), "json")

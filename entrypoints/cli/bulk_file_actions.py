@@ -35,7 +35,6 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     *,
     operation: str,
     summary: str,
-    dry_run: bool,
     duplicate: str = "",
     label: Callable[[R], str] = lambda row: row.location,
     rejected: str = "rejected",
@@ -55,11 +54,10 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 failed = result.status == "too_late"
                 applied += result.applied
                 unchanged += not (result.applied or failed)
-                notable = (
-                    dry_run or not result.applied or result.effect.other_orders or result.effect.owed or result.notice
-                )
-                message = describe(operation, result, dry_run=dry_run, duplicate=duplicate) if notable else ""
-            if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
+                has_consequences = result.effect.other_orders or result.effect.owed or result.notice
+                notable = cli.dry_run or not result.applied or has_consequences
+                message = describe(operation, result, dry_run=cli.dry_run, duplicate=duplicate) if notable else ""
+            if message and (cli.dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{label(row)}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
@@ -67,7 +65,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     succeeded = applied + unchanged
     others = {"unchanged": unchanged, rejected: len(rows) - succeeded}
     details = "".join(f", {count} {name}" for name, count in others.items() if count)
-    cli.echo(f"{'dry run: ' if dry_run else ''}{applied} of {len(rows)} {summary}{details}")
+    cli.echo(f"{'dry run: ' if cli.dry_run else ''}{applied} of {len(rows)} {summary}{details}")
     if succeeded == len(rows):
         return OK
     return PARTIAL if succeeded else REFUSED

@@ -11,7 +11,7 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, is_dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -88,12 +88,14 @@ OUTPUT: dict[str, Any] = {
 
 @dataclass(kw_only=True)
 class Cli:
-    """The context of a CLI command: settings, runtime and output helpers."""
+    """The context of a CLI command: settings, runtime, output helpers and the values of the shared options."""
 
     flags: dict[str, Any] = field(default_factory=dict)
     config: Path | None = None
     output_format: Format = "table"
     has_result: bool = False
+    key: str = ""
+    dry_run: bool = False
 
     @cached_property
     def loaded(self) -> "tuple[Settings, dict[str, str]]":
@@ -170,20 +172,25 @@ def command(
     name: str,
     *,
     data: bool = False,
+    options: Mapping[str, Any] | None = None,
     settings: Mapping[str, Any] | None = None,
     context: dict[str, Any] | None = None,
 ) -> Callable[[CommandFunction], CommandFunction]:
     """Register a function as a CLI command.
 
-    `data` adds --output and --json. `settings` adds options that override settings. `context` is passed to Typer as
-    `context_settings`.
+    `data` adds --output and --json. `options` adds options whose values become the `Cli` fields of the same names.
+    `settings` adds options that override settings. `context` is passed to Typer as `context_settings`.
+
+    A parameter whose type is a dataclass is a group of options. Each field of the dataclass declares one option.
     """
 
     def register(function: CommandFunction) -> CommandFunction:
         # Typer keeps a docstring's line breaks, which makes the help ragged on a narrower terminal.
         description = re.sub(r"(?<=\S)\n(?=\S)", " ", inspect.getdoc(function) or "")
         app.command(name, cls=Command, help=description, context_settings=context)(
-            _with_shared_options(function, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS})
+            _with_shared_options(
+                function, options or {}, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS}
+            )
         )
         return function
 
@@ -191,33 +198,49 @@ def command(
 
 
 def _with_shared_options(
-    function: CommandFunction, output: Mapping[str, Any], settings: Mapping[str, Any]
+    function: CommandFunction, options: Mapping[str, Any], output: Mapping[str, Any], settings: Mapping[str, Any]
 ) -> Callable[..., None]:
     declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
-    defaults: dict[str, Any] = {"output": "table", "json": False}
+    defaults: dict[str, Any] = {"output": "table", "json": False, "key": "", "dry_run": False}
 
     @functools.wraps(function)
     def run(**values: Any) -> None:  # noqa: ANN401 - whatever typer parsed
-        flags = {name: str(value) for name in settings if (value := values.pop(name)) is not None}
-        requested: Format = values.pop("output", "table")
-        output_format: Format = "json" if values.pop("json", False) else requested
-        cli = Cli(flags=flags, config=values.pop("config"), output_format=output_format, has_result=bool(output))
+        flags = {name: str(values[name]) for name in settings if values[name] is not None}
+        output_format: Format = "json" if values.get("json") else values.get("output", "table")
+        shared = {name: values[name] for name in (*options, *CONFIG)}
+        cli = Cli(flags=flags, output_format=output_format, has_result=bool(output), **shared)
 
         def validate_and_run() -> int | None:
             _reject_passwords(flags)
-            return function(cli, **values)
+            return function(cli, **{parameter.name: _argument(parameter, values) for parameter in declared})
 
         _run_and_exit(validate_and_run)
 
-    parameters = [parameter.replace(kind=inspect.Parameter.KEYWORD_ONLY) for parameter in declared]
+    parameters = [
+        member.replace(kind=inspect.Parameter.KEYWORD_ONLY)
+        for parameter in declared
+        for member in _group_members(parameter) or [parameter]
+    ]
     parameters += [
         inspect.Parameter(key, inspect.Parameter.KEYWORD_ONLY, default=defaults.get(key), annotation=annotation)
-        for key, annotation in {**output, **settings, **CONFIG}.items()
+        for key, annotation in {**options, **output, **settings, **CONFIG}.items()
     ]
     run.__dict__["__signature__"] = inspect.Signature(parameters)
     run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
     del run.__dict__["__wrapped__"]  # otherwise Typer reads the signature of `function`
     return run
+
+
+def _group_members(parameter: inspect.Parameter) -> list[inspect.Parameter]:
+    """Return the options of a group, or none for an ordinary parameter."""
+    is_group = is_dataclass(parameter.annotation)
+    return list(inspect.signature(parameter.annotation).parameters.values()) if is_group else []
+
+
+def _argument(parameter: inspect.Parameter, values: Mapping[str, Any]) -> object:
+    if members := _group_members(parameter):
+        return parameter.annotation(**{member.name: values[member.name] for member in members})
+    return values[parameter.name]
 
 
 def _reject_passwords(flags: Mapping[str, str]) -> None:
@@ -242,14 +265,12 @@ def _run_and_exit(function: Callable[[], int | None]) -> None:
     except OrderwrightError as error:
         Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.exit_code(error)
-    except BrokenPipeError:
-        _discard_stdout()
+    except BrokenPipeError:  # as with `| head`
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # so that the final flush succeeds
         code = exit_codes.OK
-    except OSError as error:
-        Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
-        code = exit_codes.FAILED
     except Exception as error:
-        if not (exit_codes.is_thread_limit_error(error) or exit_codes.is_privilege_error(error)):
+        is_denied = exit_codes.is_thread_limit_error(error) or exit_codes.is_privilege_error(error)
+        if not (is_denied or isinstance(error, OSError)):
             raise
         Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.FAILED
@@ -257,8 +278,3 @@ def _run_and_exit(function: Callable[[], int | None]) -> None:
         Cli.echo("interrupted")
         code = exit_codes.INTERRUPTED
     raise typer.Exit(code)
-
-
-def _discard_stdout() -> None:
-    """Redirect standard output to /dev/null after a broken pipe (`| head`), so that the final flush succeeds."""
-    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

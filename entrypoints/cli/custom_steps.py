@@ -11,11 +11,10 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
+from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, OrderId, checked_id, execute
 
 app = group("steps", "List, complete, skip and retry the custom steps of orders.")
 
-OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 Name = Annotated[str, typer.Argument(metavar="NAME", help="the step's name")]
 Parcel = Annotated[
     int | None, typer.Option(help="the parcel's number, for a step before dispatch of an order with several", min=1)
@@ -40,7 +39,7 @@ def list_steps(
         cli.echo("more steps are unfinished; raise --limit to list them")
 
 
-@command(app, "complete")
+@command(app, "complete", options=WRITE_OPTIONS)
 def complete(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     *,
@@ -54,8 +53,6 @@ def complete(  # noqa: PLR0913 - one argument per option
     step_key: Annotated[
         str | None, typer.Option(help="the key that the step's code received; a report for an earlier run is too late")
     ] = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """End the wait of a custom step. The report may arrive before the step starts, or twice."""
     from orderwright.application.custom_steps.commands import CompleteStep
@@ -63,35 +60,31 @@ def complete(  # noqa: PLR0913 - one argument per option
     request = CompleteStep(
         checked_id(order_id), name=name, parcel=parcel, data=_parse_data(data), refused=refused, step_key=step_key
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "skip")
-def skip(  # noqa: PLR0913 - one argument per option
+@command(app, "skip", options=WRITE_OPTIONS)
+def skip(
     cli: Cli,
     *,
     order_id: OrderId,
     name: Name,
     reason: Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")],
     parcel: Parcel = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Let an order continue without a custom step, or without the step's failing undo."""
     from orderwright.application.custom_steps.commands import SkipStep
 
     request = SkipStep(checked_id(order_id), name=name, parcel=parcel, note=parse_note(reason, "--reason"))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "retry")
-def retry(
-    cli: Cli, *, order_id: OrderId, name: Name, parcel: Parcel = None, key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "retry", options=WRITE_OPTIONS)
+def retry(cli: Cli, *, order_id: OrderId, name: Name, parcel: Parcel = None) -> int:
     """Undo a step that was refused or timed out, and run it again with a new key. For errors, use `dlq retry`."""
     from orderwright.application.custom_steps.commands import RetryStep
 
-    return execute(cli, RetryStep(checked_id(order_id), name=name, parcel=parcel), key=key, dry_run=dry_run)
+    return execute(cli, RetryStep(checked_id(order_id), name=name, parcel=parcel))
 
 
 def _parse_data(text: str | None) -> Any:  # noqa: ANN401 - the command validates it

@@ -1,5 +1,6 @@
 """`orderwright customers`: export, erase and encrypt personal data."""
 
+import secrets
 import sys
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated
@@ -16,6 +17,7 @@ from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.output import to_json
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
+from orderwright.entrypoints.cli.write_command_options import Yes
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters.action_types import Operator
@@ -56,7 +58,6 @@ Confirmed = Annotated[
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show what would change, without changing anything")]
-Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
 
 RETENTION_NOTICE = (
     "Order amounts, SKUs and countries are retained, so that payments and stock still reconcile.\n"
@@ -247,8 +248,6 @@ def index(cli: Cli) -> None:
 @command(app, "master-key")
 def master_key(_cli: Cli) -> None:
     """Generate and print a master encryption key for personal data. Store it separately from database backups."""
-    import secrets
-
     print(secrets.token_urlsafe(32))
 
 

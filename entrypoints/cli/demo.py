@@ -2,12 +2,12 @@
 
 import shlex
 import sys
-from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
+from orderwright.domain.money_formatting import major_units
 from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
@@ -19,13 +19,6 @@ from orderwright.entrypoints.cli.web import has_web_extra
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.demo.summary import Summary
-
-
-class PaymentService(StrEnum):
-    """The payment gateway that the demo uses."""
-
-    SIMULATOR = "simulator"
-    STRIPE = "stripe"
 
 
 SEED = 20  # with this seed, the first order (NW-10248) is held, released, declined, retried and delivered
@@ -50,8 +43,9 @@ def demo(  # noqa: PLR0913 - one argument per option
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = SEED,
     rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
     payment_service: Annotated[
-        PaymentService, typer.Option(help="payment gateway for the demo; `stripe` uses a local fake of the Stripe API")
-    ] = PaymentService.SIMULATOR,
+        Literal["simulator", "stripe"],
+        typer.Option(help="payment gateway for the demo; `stripe` uses a local fake of the Stripe API"),
+    ] = "simulator",
     timeout: Annotated[float, typer.Option(help="maximum duration of the demo, in seconds", min=5)] = 120.0,
 ) -> int:
     """Process the 830 Northwind sample orders, with simulated declines, holds, network faults, shortages and returns.
@@ -67,22 +61,17 @@ def demo(  # noqa: PLR0913 - one argument per option
     from orderwright.entrypoints.demo.progress import create_display
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
-    if orders and payment_service is PaymentService.STRIPE:
+    if orders and payment_service == "stripe":
         raise Usage("--orders works only with the demo's default payment gateway; remove --payment-service")
     if not orders and any((shop, mapping, encoding, sku_from_name, include_unpaid)):
         raise Usage("--from, --mapping, --encoding, --sku-from-name and --include-unpaid need --orders FILE")
     cli.log_quietly()
-    user_orders = (
-        _read_orders(
-            cli, orders, order_file_options.OrderFileOptions(shop, mapping, encoding, "", sku_from_name, include_unpaid)
-        )
-        if orders
-        else []
+    file_options = order_file_options.OrderFileOptions(
+        shop=shop, mapping=mapping, encoding=encoding, sku_from_name=sku_from_name, include_unpaid=include_unpaid
     )
+    user_orders = _read_orders(cli, orders, file_options) if orders else []
     directory = Path(cli.flags.get("data_dir", DEFAULT_DATA_DIR))
-    options = Options(
-        workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service is PaymentService.STRIPE
-    )
+    options = Options(workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service == "stripe")
     with stopping() as stopper, fresh_demo_directory(directory), create_display(sys.stderr.isatty()) as display:
         run = (
             OrderFileDemo(directory, options, display, stopper, user_orders)
@@ -128,8 +117,6 @@ def _report(cli: Cli, summary: "Summary", directory: Path, example_id: str) -> N
 
 
 def _print_summary(summary: "Summary") -> None:
-    from orderwright.domain.money_formatting import major_units
-
     rows = [("ORDER", "PAYMENT", "FULFILLMENT", "ORDERS")]
     rows += [(*statuses, str(count)) for statuses, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
     for order, payment, fulfillment, count in rows:

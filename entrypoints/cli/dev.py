@@ -4,6 +4,7 @@ import json
 import os
 import secrets
 import shlex
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -12,7 +13,8 @@ from urllib.parse import urlsplit
 
 import typer
 
-from orderwright.domain.errors import Misconfigured
+from orderwright.application.loopback import is_loopback
+from orderwright.domain.errors import Misconfigured, StoreUnavailable, Unavailable
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
@@ -170,33 +172,25 @@ def _run_arguments(port: int | None, customer_port: int, omitted: Sequence[str])
 def _configure_customer_page(settings: "Settings", environment: dict[str, str]) -> "tuple[int, CustomerLinks | None]":
     """Choose the page's port, and configure its links in `environment`. The links stay valid across restarts."""
     from orderwright.application.customer_page.links import CustomerLinks
-    from orderwright.application.loopback import is_loopback
-    from orderwright.entrypoints.demo.data_directory import (
-        read_dev_customer_page,
-        with_dev_customer_page,
-        write_dev_customer_page,
-    )
+    from orderwright.entrypoints.demo import data_directory
     from orderwright.entrypoints.supervisor import free_port
 
     if settings.customer_url:
         url = urlsplit(settings.customer_url)
         port = free_port(url.port if url.port and is_loopback(url.hostname or "") else CUSTOMER_PORT)
     else:
-        last_port, key = read_dev_customer_page(settings.data_dir) or (0, secrets.token_hex(32))
+        last_port, key = data_directory.read_dev_customer_page(settings.data_dir) or (0, secrets.token_hex(32))
         port = free_port(last_port)
-        write_dev_customer_page(settings.data_dir, port, key)
+        data_directory.write_dev_customer_page(settings.data_dir, port, key)
         if not settings.customer_link_keys:
             environment["ORDERWRIGHT_CUSTOMER_LINK_KEYS"] = key
-        settings = with_dev_customer_page(settings)
+        settings = data_directory.with_dev_customer_page(settings)
         environment["ORDERWRIGHT_CUSTOMER_URL"] = settings.customer_url
     return port, CustomerLinks.from_settings(settings)
 
 
 def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behaviour: list[str]) -> str:
     """Start the simulator and return its URL once it is listening."""
-    import time
-
-    from orderwright.domain.errors import Unavailable
     from orderwright.entrypoints.supervisor import Child, free_port
 
     port_file = cli.settings.data_dir / "simulator.port"
@@ -263,8 +257,6 @@ def _report_status(
     cli: Cli, runtime: "Runtime", stopper: Stopper, links: "CustomerLinks | None", *, headless: bool
 ) -> None:
     """Print the order counts by stage whenever they change, and the sample order's link once, until shutdown."""
-    from orderwright.domain.errors import StoreUnavailable
-
     last = ""
     while not stopper.wait(REPORT_INTERVAL_S):
         if headless:

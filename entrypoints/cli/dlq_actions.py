@@ -24,7 +24,7 @@ PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key"
 _MAX_BODY_BYTES = 4 * 1024 * 1024
 
 
-@dlq_bulk.bulk_command("retry")
+@command(app, "retry", data=True)
 def retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
     if options.dry_run:
@@ -32,13 +32,13 @@ def retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     return dlq_bulk.apply_action(cli, "retry", lambda manager, ids, operator: manager.retry(ids, operator), options)
 
 
-@dlq_bulk.bulk_command("discard")
+@command(app, "discard", data=True)
 def discard(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Mark dead letters as discarded. They are retained, and `dlq restore` reopens them."""
     return dlq_bulk.apply_action(cli, "discard", lambda manager, ids, operator: manager.discard(ids, operator), options)
 
 
-@dlq_bulk.bulk_command("restore")
+@command(app, "restore", data=True)
 def restore(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     """Reopen discarded dead letters."""
     from orderwright.application.ports.dead_letters import DeadLetterState
@@ -131,13 +131,10 @@ def _preview_retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if options.all_matching:
-            ids = [
-                record.id
-                for record in iter_dead_letters(
-                    manager, build_filter(cli, options.selection), options.limit or dlq_bulk.MAX_SHOWN, 0, oldest=True
-                )
-            ]
-            total = manager.count(build_filter(cli, options.selection))
+            criteria = build_filter(cli, options.selection)
+            records = iter_dead_letters(manager, criteria, options.limit or dlq_bulk.MAX_SHOWN, 0, oldest=True)
+            ids = [record.id for record in records]
+            total = manager.count(criteria)
         else:
             ids = options.ids()
             total = len(ids)
@@ -158,12 +155,8 @@ def _new_body(old: bytes, file: Path | None) -> bytes | None:
     with tempfile.TemporaryDirectory() as directory:
         path = Path(directory, "message.json")
         path.write_bytes(old)
-        _open_editor(path)
+        editor = shlex.split(os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi")
+        if subprocess.call([*editor, str(path)]) != 0:
+            raise Usage(f"the editor {editor[0]} exited with an error; nothing was changed")
         new = path.read_bytes()
     return None if new == old else new
-
-
-def _open_editor(path: Path) -> None:
-    editor = shlex.split(os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi")
-    if subprocess.call([*editor, str(path)]) != 0:
-        raise Usage(f"the editor {editor[0]} exited with an error; nothing was changed")

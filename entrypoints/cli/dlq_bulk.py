@@ -5,34 +5,27 @@ The user selects dead letters either by ID or by a filter with `--all-matching`.
 how to resume.
 """
 
-import inspect
 import shlex
-import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from orderwright.application.queries.display_formatting import counted
-from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.dlq_inspection import (
-    FILTER_HELP,
-    app,
-    build_filter,
-    dead_letter_row,
-    iter_dead_letters,
-)
+from orderwright.entrypoints.cli.command_decorator import Cli
+from orderwright.entrypoints.cli.dlq_inspection import FILTER_HELP, build_filter, dead_letter_row, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor, required_reason
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
+from orderwright.entrypoints.cli.write_command_options import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
     from orderwright.application.dead_letters.action_types import Operator
-    from orderwright.application.ports.dead_letters import DeadLetterState, Filter
+    from orderwright.application.ports.dead_letters import DeadLetterState
 
 Selection = Annotated[
     list[str] | None,
@@ -43,7 +36,6 @@ Selection = Annotated[
 Reason = Annotated[
     str, typer.Option("--reason", help="an explanation, stored with the change (required)", show_default=False)
 ]
-All = Annotated[bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")]
 Limit = Annotated[
     int | None,
     typer.Option(help="with --all-matching: maximum number of dead letters to process", min=1, show_default=False),
@@ -51,8 +43,6 @@ Limit = Annotated[
 Rate = Annotated[
     str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min", show_default=False)
 ]
-DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
-Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
 
 
 Action = Callable[["DeadLetterManager", Sequence[int], "Operator"], "list[Outcome]"]
@@ -61,82 +51,39 @@ MAX_SHOWN = 20
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BulkOptions:
-    """The command-line options of a bulk action."""
+    """The command-line options of a bulk action. An invalid rate raises `Usage`."""
 
-    selection: list[str]
-    reason: str
-    all_matching: bool
-    limit: int | None
-    rate_text: str | None
-    dry_run: bool
-    yes: bool
+    selection: Selection = None
+    reason: Reason = ""
+    all_matching: Annotated[
+        bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")
+    ] = False
+    limit: Limit = None
+    rate: Rate = None
+    dry_run: DryRun = False
+    yes: Yes = False
 
-    @property
-    def rate(self) -> float | None:
-        """The rate limit in dead letters per second. Raises `Usage` if it is invalid."""
-        return parse_rate(self.rate_text)
+    def __post_init__(self) -> None:
+        parse_rate(self.rate)
 
     def ids(self) -> list[int]:
-        """Parse the selection as dead letter IDs."""
-        return parse_ids(self.selection)
+        """Parse the selection as dead letter IDs. Raises `Usage` if there are none or one is invalid."""
+        if not self.selection:
+            raise Usage("specify dead letter IDs, or a filter with --all-matching")
+        for text in self.selection:
+            if not (text.isascii() and text.isdecimal() and len(text) <= 15):
+                raise Usage(f"{cell(text)[:40]!r} is not a dead letter ID; to use a filter, add --all-matching")
+        return [int(text) for text in self.selection]
 
     def command(self, verb: str, processed: int) -> str:
         """Return the shell command that resumes an interrupted action.
 
         `processed` excludes skipped dead letters, because they still match and count toward the new limit.
         """
-        arguments = ["orderwright", "dlq", verb, "--all-matching", *self.selection, "--reason", self.reason]
-        arguments += ["--rate", self.rate_text] if self.rate_text else []
+        arguments = ["orderwright", "dlq", verb, "--all-matching", *(self.selection or ()), "--reason", self.reason]
+        arguments += ["--rate", self.rate] if self.rate else []
         arguments += ["--limit", str(self.limit - processed)] if self.limit else []
         return shlex.join(arguments)
-
-
-def bulk_command(verb: str) -> Callable[[Callable[[Cli, BulkOptions], int]], None]:
-    """Register a bulk action as `dlq VERB`, with the options of `_parse_options`."""
-
-    def register(body: Callable[[Cli, BulkOptions], int]) -> None:
-        def run(cli: Cli, **options: Any) -> int:  # noqa: ANN401 - whatever typer parsed
-            return body(cli, _parse_options(**options))
-
-        shared = inspect.signature(_parse_options).parameters.values()
-        first = inspect.Parameter("cli", inspect.Parameter.POSITIONAL_ONLY, annotation=Cli)
-        run.__dict__["__signature__"] = inspect.Signature([first, *shared])
-        run.__doc__ = body.__doc__
-        command(app, verb, data=True)(run)
-
-    return register
-
-
-def _parse_options(  # noqa: PLR0913 - one parameter per option
-    *,
-    selection: Selection = None,
-    reason: Reason = "",
-    all_matching: All = False,
-    limit: Limit = None,
-    rate: Rate = None,
-    dry_run: DryRun = False,
-    yes: Yes = False,
-) -> BulkOptions:
-    parse_rate(rate)
-    return BulkOptions(
-        selection=selection or [],
-        reason=reason,
-        all_matching=all_matching,
-        limit=limit,
-        rate_text=rate,
-        dry_run=dry_run,
-        yes=yes,
-    )
-
-
-def parse_ids(selection: Sequence[str]) -> list[int]:
-    """Parse dead letter IDs. Raises `Usage` if there are none or one is invalid."""
-    if not selection:
-        raise Usage("specify dead letter IDs, or a filter with --all-matching")
-    for text in selection:
-        if not (text.isascii() and text.isdecimal() and len(text) <= 15):
-            raise Usage(f"{cell(text)[:40]!r} is not a dead letter ID; to use a filter, add --all-matching")
-    return [int(text) for text in selection]
 
 
 def parse_rate(rate: str | None) -> float | None:
@@ -158,6 +105,8 @@ def apply_action(
     cli: Cli, verb: str, action: Action, options: BulkOptions, state: "DeadLetterState | None" = None
 ) -> int:
     """Apply or preview an action on the selected dead letters, and return the exit code."""
+    from orderwright.application.dead_letters import Redrive
+
     if options.dry_run:
         return _preview(cli, verb, options, state)
     operator = current_operator(options.reason)
@@ -174,30 +123,20 @@ def apply_action(
         if not total:
             cli.echo("no dead letters match")
             return OK
-        _confirm(verb, min(total, options.limit or total), yes=options.yes)
-        tally = _run_redrive(verb, lambda ids: action(manager, ids, operator), manager, options, criteria)
+        if not options.yes:
+            count = min(total, options.limit or total)
+            confirm(f"{verb} {counted(count, 'dead letter')}", answer=str(count), prompt="the number")
+        with stopping() as stopper, progress(verb) as show:
+            redrive = Redrive(
+                source=manager,
+                decide=lambda ids: action(manager, ids, operator),
+                wait=stopper.wait,
+                rate=parse_rate(options.rate),
+                limit=options.limit,
+                on_progress=show,
+            )
+            tally = redrive.run(criteria, manager.now())
     return _report(cli, verb, options, tally)
-
-
-def _run_redrive(
-    verb: str,
-    action: "Callable[[Sequence[int]], list[Outcome]]",
-    manager: "DeadLetterManager",
-    options: BulkOptions,
-    criteria: "Filter",
-) -> "RedriveProgress":
-    from orderwright.application.dead_letters import Redrive
-
-    with stopping() as stopper, progress(f"{verb}") as show:
-        redrive = Redrive(
-            source=manager,
-            decide=action,
-            wait=stopper.wait,
-            rate=options.rate,
-            limit=options.limit,
-            on_progress=show,
-        )
-        return redrive.run(criteria, manager.now())
 
 
 def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress") -> int:
@@ -220,18 +159,6 @@ def report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
         cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     done = sum(outcome.done for outcome in outcomes)
     return OK if done == len(outcomes) else (PARTIAL if done else REFUSED)
-
-
-def _confirm(verb: str, count: int, *, yes: bool) -> None:
-    if yes:
-        return
-    if not sys.stdin.isatty():
-        raise Usage(
-            f"this would {verb} {counted(count, 'dead letter')}; pass --yes to confirm, or --dry-run to preview"
-        )
-    question = f"this will {verb} {counted(count, 'dead letter')}; type the number to continue"
-    if typer.prompt(question, err=True) != str(count):
-        raise Usage("the confirmation did not match; nothing was changed")
 
 
 def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None") -> int:

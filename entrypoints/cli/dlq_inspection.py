@@ -71,10 +71,7 @@ def list_dead_letters(
     with cli.runtime() as runtime:
         manager, criteria = runtime.dead_letter_manager(), build_filter(cli, terms)
         if cli.output_format == "jsonl":
-            cli.rows(
-                (dead_letter_row(record) for record in iter_dead_letters(manager, criteria, limit, before)),
-                LIST_COLUMNS,
-            )
+            cli.rows(map(dead_letter_row, iter_dead_letters(manager, criteria, limit, before)), LIST_COLUMNS)
             return
         records = list(iter_dead_letters(manager, criteria, limit, before))
         total = manager.count(criteria) if len(records) == limit else len(records)

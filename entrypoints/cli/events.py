@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.signals import Stopper, stopping
@@ -63,15 +62,13 @@ def events(  # noqa: PLR0913 - one parameter per option
         )
     if follow and until is not None:
         raise Usage("--follow and --until cannot be combined; remove one")
-    try:
+    with usage_errors():
         matching = EventFilter(
             types=type_names(name.strip() for names in types or () for name in names.split(",")),
             order_id=None if order is None else parse_id(order, "--order"),
             since=None if since is None else parse_time_option(cli, since, "--since"),
             until=None if until is None else parse_time_option(cli, until, "--until", end_of_day=True),
         )
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
     if matching.since and matching.until and matching.since > matching.until:
         raise Usage(f"--since {since} is later than --until {until}; swap them")
     with cli.runtime() as runtime:

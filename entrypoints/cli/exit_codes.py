@@ -1,5 +1,8 @@
 """Map expected errors to exit codes and one-line messages. Only bugs produce a traceback."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 from orderwright.application.ports.settings_store import StaleVersion
 from orderwright.domain import errors
 
@@ -14,6 +17,15 @@ _WITH_OPTIONS: dict[str | None, str] = {
 
 class Usage(errors.OrderwrightError):
     """An invalid command-line argument."""
+
+
+@contextmanager
+def usage_errors(prefix: str = "") -> Iterator[None]:
+    """Report a `CommandRefused` from a parser as an invalid argument."""
+    try:
+        yield
+    except errors.CommandRefused as error:
+        raise Usage(f"{prefix}{error}") from None
 
 
 def exit_code(error: errors.OrderwrightError) -> int:

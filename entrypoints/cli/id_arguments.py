@@ -3,16 +3,13 @@
 from unicodedata import normalize
 
 from orderwright.domain import id_encoding
-from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import usage_errors
 
 
 def parse_id(text: str, name: str) -> str:
     """Validate and encode an ID. Raises `Usage`, naming the argument `name`."""
-    try:
+    with usage_errors():
         return id_encoding.encode_id(id_encoding.validate_id(text, name))
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
 
 
 def encode_prefix(text: str) -> str:

@@ -18,12 +18,12 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import OK, Usage
+from orderwright.entrypoints.cli.exit_codes import OK, Usage, usage_errors
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, report
+from orderwright.entrypoints.cli.write_command_options import DRY_RUN_OPTION, WRITE_OPTIONS, checked_id, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.stock_command import StockCommand
@@ -36,7 +36,7 @@ Day = Annotated[
 ]
 
 
-@command(app, "expect")
+@command(app, "expect", options=WRITE_OPTIONS)
 def expect(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -59,8 +59,6 @@ def expect(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Announce a supplier's delivery, or change its quantities or its date.
 
@@ -79,7 +77,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
         with cli.runtime() as runtime:
             lines = outstanding_deliveries(runtime.handler(dry_run=True), delivery, warehouse)
             moved = [replace(line, date=default) for line in lines]
-            return _execute(cli, runtime, moved, key=key, dry_run=dry_run)
+            return _execute(cli, runtime, moved)
     else:
         rows = [stock_input.single_row(warehouse, sku, quantity)._replace(extra={"delivery": delivery, "date": ""})]
     commands = [
@@ -90,10 +88,10 @@ def expect(  # noqa: PLR0913 - one parameter per option
     ]
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, rows, strict=True)
-        return _execute(cli, runtime, commands, key=key, dry_run=dry_run)
+        return _execute(cli, runtime, commands)
 
 
-@command(app, "transfer")
+@command(app, "transfer", options=DRY_RUN_OPTION)
 def transfer(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -111,7 +109,6 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     file: Annotated[
         Path | None, typer.Option(help="CSV file with the columns `sku` and `quantity`", exists=True)
     ] = None,
-    dry_run: DryRun = False,
 ) -> int:
     """Send units that no order needs to another warehouse.
 
@@ -131,11 +128,11 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, [StockRow("", destination, "", 1, {})], strict=True)
-        return _execute(cli, runtime, commands, key="", dry_run=dry_run)
+        return _execute(cli, runtime, commands)
 
 
-@command(app, "cancel-incoming")
-def cancel_incoming(  # noqa: PLR0913 - one parameter per option
+@command(app, "cancel-incoming", options=WRITE_OPTIONS)
+def cancel_incoming(
     cli: Cli,
     *,
     warehouse: Annotated[
@@ -151,8 +148,6 @@ def cancel_incoming(  # noqa: PLR0913 - one parameter per option
             show_default=False,
         ),
     ] = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Record that the outstanding units of a delivery or transfer will not arrive."""
     from orderwright.application.stock.incoming_stock import CancelIncomingStock, outstanding_deliveries
@@ -165,7 +160,7 @@ def cancel_incoming(  # noqa: PLR0913 - one parameter per option
             items = [(line.warehouse, line.sku) for line in lines]
         commands = [CancelIncomingStock(*item, delivery=delivery, lost=lost) for item in items]
         try:
-            return _execute(cli, runtime, commands, key=key, dry_run=dry_run)
+            return _execute(cli, runtime, commands)
         except CommandRefused as error:
             if error.field != "lost":
                 raise
@@ -187,10 +182,8 @@ def incoming(
 
 
 def _date(text: str | None) -> date | None:
-    try:
+    with usage_errors():
         return None if text is None else parse_date(text, field="--date")
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
 
 
 def _day(row: StockRow, default: date | None) -> date | None:
@@ -226,27 +219,26 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
     return files.merge_rows(rows, "delivery")
 
 
-def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"], *, key: str, dry_run: bool) -> int:
+def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -> int:
     """Record the commands in batches. If there are several, check them all first, so that a refusal changes nothing."""
     from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
 
-    execute = partial(
-        runtime.handler(dry_run=dry_run).execute, actor=current_actor(), key=key and checked_id(key, "--key")
-    )
+    handler = runtime.handler(dry_run=cli.dry_run)
+    execute = partial(handler.execute, actor=current_actor(), key=cli.key and checked_id(cli.key, "--key"))
     changed = 0
     if len(commands) == 1:
-        result = execute(commands[0], dry_run=dry_run)
-        return report(cli, commands[0], result, dry_run=dry_run, duplicate="was already recorded")
+        result = execute(commands[0], dry_run=cli.dry_run)
+        return report(cli, commands[0], result, duplicate="was already recorded")
     parts = [StockBatch(part) for part in batches(commands, BATCH_SIZE)]
-    for part in parts if len(parts) > 1 and not dry_run else ():
+    for part in parts if len(parts) > 1 and not cli.dry_run else ():
         execute(part, dry_run=True)
     with progress("SKUs recorded") as show:
         for number, part in enumerate(parts):
-            result = execute(part, dry_run=dry_run)
+            result = execute(part, dry_run=cli.dry_run)
             changed += len(result.effect.incoming)
-            for change in (*result.effect.stock, *result.effect.incoming) if dry_run else ():
+            for change in (*result.effect.stock, *result.effect.incoming) if cli.dry_run else ():
                 cli.echo(str(change))
             show(number * BATCH_SIZE + len(part.commands), len(commands))
     unchanged = f", {len(commands) - changed} already recorded" if changed < len(commands) else ""
-    cli.echo(f"{'dry run: ' if dry_run else ''}{changed} of {len(commands)} SKUs changed{unchanged}")
+    cli.echo(f"{'dry run: ' if cli.dry_run else ''}{changed} of {len(commands)} SKUs changed{unchanged}")
     return OK

@@ -13,7 +13,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.output import in_time_zone
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute
+from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, OrderId, checked_id, execute
 
 if TYPE_CHECKING:
     from orderwright.application.attention.queries import AttentionItem
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 app = group("attention", "List and resolve order problems that need an operator.")
 
-OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 ItemKey = Annotated[
     str, typer.Argument(metavar="ITEM", help="problem ID, shown after the order ID in `attention list`")
 ]
@@ -64,26 +63,22 @@ def list_items(
         )
 
 
-@command(app, "dismiss")
-def dismiss(
-    cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "dismiss", options=WRITE_OPTIONS)
+def dismiss(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> int:
     """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
     from orderwright.application.attention.commands import DismissItem
 
     request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "settle")
-def settle(
-    cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "settle", options=WRITE_OPTIONS)
+def settle(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> int:
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
     from orderwright.application.attention.commands import SettleMoneyOwed
 
     request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
 def item_row(item: "Item | AttentionItem") -> dict[str, Any]:

@@ -5,10 +5,12 @@ import time
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
+from orderwright.application.files.text_files import decode_text
+from orderwright.application.stock_and_cancellation_csv import Cancellation, read_cancellations
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process import awaited, is_open
@@ -18,13 +20,13 @@ from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.orders import OrderId, app
+from orderwright.entrypoints.cli.orders import app
 from orderwright.entrypoints.cli.write_command_options import (
-    DryRun,
-    Key,
+    WRITE_OPTIONS,
     Note,
+    OrderId,
+    apply,
     checked_id,
     execute,
     parse_lines,
@@ -35,7 +37,6 @@ from orderwright.entrypoints.cli.write_command_options import (
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.commands.result import CommandResult
-    from orderwright.application.stock_and_cancellation_csv import Cancellation
     from orderwright.domain.process.core.order_view import OrderView
 
 POLL_INTERVAL_S = 0.2
@@ -50,15 +51,7 @@ class CollectChoice(StrEnum):
     WRITTEN_OFF = "written-off"
 
 
-class OutcomeChoice(StrEnum):
-    """The outcomes that `orders parcel` accepts."""
-
-    DELIVERED = "delivered"
-    LOST = "lost"
-    RETURNED = "returned"
-
-
-@command(app, "cancel")
+@command(app, "cancel", options=WRITE_OPTIONS)
 def cancel(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -78,8 +71,6 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     reason: Annotated[CancelReason, typer.Option(help="the reason for cancelling")] = CancelReason.STAFF,
     note: Note = "",
     wait: Annotated[bool, typer.Option("--wait", help="wait until a worker has completed the cancellation")] = False,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Cancel some or all of an order's units. Exits with code 3 if they have already shipped.
 
@@ -93,39 +84,37 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     if file is not None:
         if line or wait:
             raise Usage("--file cannot be combined with --line or --wait")
-        return _cancel_file(cli, file, reason, parse_note(note), key=key, dry_run=dry_run)
+        return _cancel_file(cli, file, reason, parse_note(note))
     request = CancelOrder(checked_id(order_id or ""), lines=parse_lines(line), reason=reason, note=parse_note(note))
-    if dry_run or not wait:
-        return execute(cli, request, key=key, dry_run=dry_run)
+    if cli.dry_run or not wait:
+        return execute(cli, request)
     with cli.runtime() as runtime:
         handler, encoded = runtime.handler(), encode_id(request.order_id)
         before = handler.load_order(encoded).view.order.cancellations
-        result = handler.execute(request, actor=current_actor(), key=key)
+        result = apply(cli, runtime, request)
         if result.applied:
             return _wait_for_cancellation(cli, handler, encoded, before)
-    return report(cli, request, result, dry_run=False)
+    return report(cli, request, result)
 
 
-def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: str, dry_run: bool) -> int:
+def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str) -> int:
     from orderwright.application.orders.commands import CancelOrder
-    from orderwright.application.stock_and_cancellation_csv import read_cancellations
 
     rows, warnings = read_cancellations(file)
     for warning in warnings:
         cli.echo(warning)
-    if any(row.lines for row in rows) and not (key or dry_run):
+    if any(row.lines for row in rows) and not (cli.key or cli.dry_run):
         raise Usage(
             "--key is required when the CSV file lists individual order lines to cancel. Pass an "
             "idempotency key, such as ticket-17, so that a rerun does not cancel additional units"
         )
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
 
-        def cancel_row(row: "Cancellation") -> "CommandResult":
+        def cancel_row(row: Cancellation) -> "CommandResult":
             request = CancelOrder(
                 decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
             )
-            return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+            return apply(cli, runtime, request)
 
         return execute_rows(
             cli,
@@ -133,7 +122,6 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
             cancel_row,
             operation=CancelOrder.operation,
             summary="cancellations requested",
-            dry_run=dry_run,
             label=lambda row: f"{row.location}: {decode_id(row.order_id)}",
         )
 
@@ -168,8 +156,8 @@ def _describe_wait(order_id: str, view: "OrderView") -> str:
     return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"
 
 
-@command(app, "hold")
-def hold(  # noqa: PLR0913 - one parameter per option
+@command(app, "hold", options=WRITE_OPTIONS)
+def hold(
     cli: Cli,
     *,
     order_id: OrderId,
@@ -185,19 +173,17 @@ def hold(  # noqa: PLR0913 - one parameter per option
             formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"],
         ),
     ] = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Stop an order from shipping until the hold is released."""
     from orderwright.application.orders.commands import HoldOrder
 
     deadline = until.replace(tzinfo=cli.settings.zone).astimezone(UTC) if until else None
     request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline, name=name)
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "release")
-def release(  # noqa: PLR0913 - one parameter per option
+@command(app, "release", options=WRITE_OPTIONS)
+def release(
     cli: Cli,
     *,
     order_id: OrderId,
@@ -207,18 +193,16 @@ def release(  # noqa: PLR0913 - one parameter per option
     ] = None,
     name: Annotated[str | None, typer.Option(help="release the hold with this name")] = None,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Release the hold with --name, or else all unnamed holds, but only the oldest that the hold rule placed."""
     from orderwright.application.orders.commands import ReleaseOrder
 
     request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name)
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "change")
-def change(  # noqa: PLR0913 - one parameter per option
+@command(app, "change", options=WRITE_OPTIONS)
+def change(
     cli: Cli,
     *,
     order_id: OrderId,
@@ -234,15 +218,12 @@ def change(  # noqa: PLR0913 - one parameter per option
         typer.Option(help="file with the new payment token from the payment gateway; pass - to read standard input"),
     ] = None,
     note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Change the shipping address of unshipped units, or the payment method.
 
     After an address change, a worker repeats the risk check, and shipping labels are refunded and replaced. The stock
     stays allocated.
     """
-    from orderwright.application.files.text_files import decode_text
     from orderwright.application.orders.commands import ChangeAddress
     from orderwright.application.payments.commands import ChangePaymentToken
     from orderwright.application.submission import parse_ship_to
@@ -251,14 +232,14 @@ def change(  # noqa: PLR0913 - one parameter per option
         raise Usage("specify either --ship-to or --payment-token-file")
     if ship_to is not None:
         request = ChangeAddress(checked_id(order_id), address=parse_ship_to(read_input(ship_to)), note=parse_note(note))
-        return execute(cli, request, key=key, dry_run=dry_run)
+        return execute(cli, request)
     if note:
         raise Usage("--note requires --ship-to")
     token = decode_text(read_input(payment_token_file))
-    return execute(cli, ChangePaymentToken(checked_id(order_id), token=token), key=key, dry_run=dry_run)
+    return execute(cli, ChangePaymentToken(checked_id(order_id), token=token))
 
 
-@command(app, "collect")
+@command(app, "collect", options=WRITE_OPTIONS)
 def collect(
     cli: Cli,
     *,
@@ -271,26 +252,22 @@ def collect(
         ),
     ] = CollectChoice.AGAIN,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Collect or write off the payment for parcels that shipped unpaid, so that the order can close."""
     from orderwright.application.payments.commands import Collection, CollectPayment
 
     request = CollectPayment(checked_id(order_id), how=Collection[how.name], note=parse_note(note))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "parcel")
-def parcel(  # noqa: PLR0913 - one parameter per option
+@command(app, "parcel", options=WRITE_OPTIONS)
+def parcel(
     cli: Cli,
     *,
     order_id: OrderId,
     number: Annotated[int, typer.Argument(metavar="PARCEL", help="parcel number, as shown by `orders show`", min=1)],
-    outcome: Annotated[OutcomeChoice, typer.Argument(help="what happened to the parcel")],
+    outcome: Annotated[Literal["delivered", "lost", "returned"], typer.Argument(help="what happened to the parcel")],
     correct: Annotated[bool, typer.Option("--correct", help="replace another outcome that is recorded")] = False,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Record a parcel as delivered, lost or returned.
 
@@ -300,4 +277,4 @@ def parcel(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.shipping.commands import DeliveryOutcome, RecordDelivery
 
     request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome), correct=correct)
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)

@@ -13,9 +13,16 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.orders import app
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, parse_lines, report
+from orderwright.entrypoints.cli.write_command_options import (
+    WRITE_OPTIONS,
+    Note,
+    OrderId,
+    apply,
+    checked_id,
+    parse_lines,
+    report,
+)
 
 _SWAP = re.compile(
     r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"
@@ -23,11 +30,11 @@ _SWAP = re.compile(
 _ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
 
 
-@command(app, "edit")
+@command(app, "edit", options=WRITE_OPTIONS)
 def edit(  # noqa: PLR0913 - one argument per option
     cli: Cli,
     *,
-    order_id: Annotated[str, typer.Argument(metavar="ORDER", help="order ID")],
+    order_id: OrderId,
     swap: Annotated[
         list[str] | None,
         typer.Option(
@@ -55,8 +62,6 @@ def edit(  # noqa: PLR0913 - one argument per option
     ] = None,
     notify: Annotated[bool, typer.Option("--notify", help="email the customer once the edit is applied")] = False,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Swap, add and remove goods that have not shipped, all or nothing.
 
@@ -66,8 +71,7 @@ def edit(  # noqa: PLR0913 - one argument per option
     from orderwright.application.orders.edit_order import EditOrder
 
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
-        currency = handler.currency(parse_id(order_id, "ORDER"))
+        currency = runtime.handler(dry_run=cli.dry_run).currency(parse_id(order_id, "ORDER"))
 
         def is_sku(text: str) -> bool:
             return bool(runtime.queries.stock.levels(sku=encode_id(text), limit=1))
@@ -83,8 +87,8 @@ def edit(  # noqa: PLR0913 - one argument per option
             notify=notify,
             note=note,
         )
-        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request, result, dry_run=dry_run)
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)
 
 
 def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> Swap:

@@ -6,6 +6,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC
 from pathlib import Path
+from shutil import copyfileobj
+from tempfile import NamedTemporaryFile
 from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
@@ -59,16 +61,16 @@ IncludeUnpaid = Annotated[
 ]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OrderFileOptions:
     """The values of the options. Invalid combinations raise `Usage`."""
 
-    shop: str | None
-    mapping: Path | None
-    encoding: str | None
-    id_prefix: str
-    sku_from_name: bool
-    include_unpaid: bool
+    encoding: Encoding = None
+    shop: FromShop = None
+    mapping: MappingFile = None
+    id_prefix: IdPrefix = ""
+    sku_from_name: SkuFromName = False
+    include_unpaid: IncludeUnpaid = False
 
     def __post_init__(self) -> None:
         if self.shop and self.mapping:
@@ -135,9 +137,6 @@ class OrderFileOptions:
 
 @contextmanager
 def _temporary_copy(pipe: "FileIO") -> Iterator[Path]:
-    from shutil import copyfileobj
-    from tempfile import NamedTemporaryFile
-
     with NamedTemporaryFile(prefix="orderwright-input-") as copy:
         copyfileobj(pipe, copy)
         copy.flush()

@@ -11,7 +11,8 @@ from msgspec import structs
 from orderwright.application.queries.display_formatting import counted, format_money
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
-from orderwright.domain.values import NO_ADDRESS
+from orderwright.domain.process.edits.rules import revision
+from orderwright.domain.values import NO_ADDRESS, by_line
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -21,6 +22,7 @@ from orderwright.entrypoints.cli.needs_attention import item_row, print_items
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.output import in_time_zone
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
+from orderwright.entrypoints.cli.write_command_options import OrderId
 
 if TYPE_CHECKING:
     from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
@@ -30,7 +32,6 @@ if TYPE_CHECKING:
 app = group("orders", "Inspect, hold, change and cancel orders. To refund one, use `payments refund`.")
 
 LIST_COLUMNS = ["order_id", "status", "payment", "fulfillment", "stuck", "total", "parcels", "placed_at"]
-OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 _OTHER_STATUSES = {
     "delivered": "a delivered order soon has the status closed",
     "backordered": "a backordered order has another status while it is held or has a parcel to ship",
@@ -181,8 +182,6 @@ def _format_states(order: Mapping[str, Any]) -> dict[str, Any]:
 
 def _line_states(detail: "OrderDetail") -> dict[int, str]:
     """Describe the backordered and the cancelled units by line. The column `edited` has those that edits removed."""
-    from orderwright.domain.values import by_line
-
     order = detail.view.order
     waiting = by_line(backorder.units for backorder in order.backorders)
     cancelled = by_line(order.cancelled) - by_line(order.edited_out)
@@ -225,7 +224,6 @@ def _order_row(runtime: "Runtime", order: "OrderDetail") -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
     from orderwright.application.orders.order_edits import edit_summaries, line_changes
     from orderwright.application.shipping.pick_list import order_texts
-    from orderwright.domain.process.edits.rules import revision
 
     when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     edited = line_changes(order.view)

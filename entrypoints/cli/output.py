@@ -34,7 +34,7 @@ def emit_rows(rows: Iterable[Row], columns: Sequence[str], output_format: Format
             to_json(row) + "\n" if output_format == "jsonl" else ("[" if count == 1 else ",") + to_json(row)
         )
     if output_format == "json":
-        _write("]" if count else "[]")
+        print("]" if count else "[]")
     return count
 
 
@@ -43,9 +43,9 @@ def emit_object(value: Row, output_format: Format) -> None:
     if output_format == "table":
         width = max((len(key) for key in value), default=0)
         for key, item in value.items():
-            _write(f"{key.ljust(width)}  {cell(item)}")
+            print(f"{key.ljust(width)}  {cell(item)}")
     else:
-        _write(to_json(value))
+        print(to_json(value))
 
 
 def to_json(value: object) -> str:
@@ -104,10 +104,6 @@ def _json_default(value: object) -> object:
     return sorted(map(str, value)) if isinstance(value, (set, frozenset)) else str(value)
 
 
-def _write(line: str) -> None:
-    sys.stdout.write(line + "\n")
-
-
 def _write_table(rows: Iterator[Row], columns: Sequence[str], empty: str) -> int:
     """Write the rows in blocks of `_BLOCK_ROWS`.
 
@@ -154,7 +150,7 @@ def _write_plain_table(rows: Sequence[Row], widths: dict[str, int], *, is_first:
         for (column, width), text in zip(widths.items(), line, strict=True):
             blank = " " * (width - cell_len(text))
             padded.append(blank + text if column in numeric else text + blank)
-        _write("  ".join(padded).rstrip())
+        print("  ".join(padded).rstrip())
 
 
 def _is_numeric(column: str, rows: Sequence[Row]) -> bool:

@@ -1,7 +1,8 @@
 """`orderwright parcels reship|refund|close`: decide what a customer gets for a lost, damaged or returned parcel."""
 
+from dataclasses import dataclass
 from functools import partial
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
 
@@ -9,9 +10,15 @@ from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.parcels import Number, app
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
+from orderwright.entrypoints.cli.write_command_options import (
+    WRITE_OPTIONS,
+    Note,
+    OrderId,
+    checked_id,
+    execute,
+    parse_lines,
+)
 
 Problem = Annotated[
     ParcelProblem | None,
@@ -33,22 +40,31 @@ Restock = Annotated[
 ]
 
 
-@command(app, "reship")
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Claim:
+    """The options that say what happened to which goods."""
+
+    parcel: Number = None
+    problem: Problem = None
+    line: Affected = None
+    restock: Restock = False
+
+    def arguments(self) -> dict[str, Any]:
+        lines = parse_lines(self.line)
+        return {"parcel": self.parcel, "problem": self.problem, "lines": lines, "restock": self.restock}
+
+
+@command(app, "reship", options=WRITE_OPTIONS)
 def reship(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
-    parcel: Number = None,
-    problem: Problem = None,
-    line: Affected = None,
-    restock: Restock = False,
+    claim: Claim,
     sku: settlement.Skus = None,
     ship_to: settlement.ShipTo = None,
     replacement_id: settlement.ReplacementId = "",
     earlier_refunds: settlement.Earlier = None,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Send the goods of a lost, damaged or returned parcel again, as a free replacement order."""
     from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
@@ -56,34 +72,26 @@ def reship(  # noqa: PLR0913 - one parameter per option
     request = ResolveParcel(
         checked_id(order_id),
         resolution=Resolution.REPLACE,
-        parcel=parcel,
-        problem=problem,
-        lines=parse_lines(line),
-        restock=restock,
+        **claim.arguments(),
         skus=settlement.parse_skus(sku),
         address=settlement.read_address(ship_to),
         replacement_id=replacement_id,
         earlier_refunds=earlier_refunds,
         note=parse_note(note),
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "refund")
+@command(app, "refund", options=WRITE_OPTIONS)
 def refund(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
-    parcel: Number = None,
-    problem: Problem = None,
-    line: Affected = None,
-    restock: Restock = False,
+    claim: Claim,
     fee: settlement.Fee = None,
     shipping: settlement.Shipping = False,
     earlier_refunds: settlement.Earlier = None,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Refund the goods of a lost, damaged or returned parcel."""
     from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
@@ -92,39 +100,19 @@ def refund(  # noqa: PLR0913 - one parameter per option
         ResolveParcel,
         resolution=Resolution.REFUND,
         shipping=shipping,
-        parcel=parcel,
-        problem=problem,
-        lines=parse_lines(line),
-        restock=restock,
+        **claim.arguments(),
         earlier_refunds=earlier_refunds,
         note=parse_note(note),
     )
-    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+    return settlement.execute_with_fee(cli, build, order_id, fee)
 
 
-@command(app, "close")
-def close(  # noqa: PLR0913 - one parameter per option
-    cli: Cli,
-    *,
-    order_id: OrderId,
-    parcel: Number = None,
-    problem: Problem = None,
-    line: Affected = None,
-    restock: Restock = False,
-    note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
-) -> int:
+@command(app, "close", options=WRITE_OPTIONS)
+def close(cli: Cli, *, order_id: OrderId, claim: Claim, note: Note = "") -> int:
     """Resolve a lost, damaged or returned parcel without a refund or a reshipment."""
     from orderwright.application.returns.lost_and_damaged_parcels import ResolveParcel
 
     request = ResolveParcel(
-        checked_id(order_id),
-        resolution=Resolution.NONE,
-        parcel=parcel,
-        problem=problem,
-        lines=parse_lines(line),
-        restock=restock,
-        note=parse_note(note),
+        checked_id(order_id), resolution=Resolution.NONE, **claim.arguments(), note=parse_note(note)
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)

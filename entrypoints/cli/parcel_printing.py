@@ -1,11 +1,13 @@
 """`orderwright parcels labels`, `forms` and `slips`: save labels, customs forms or packing slips as one file."""
 
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.operator_identity import current_actor
@@ -30,13 +32,20 @@ Parcels = Annotated[
 Warehouse = Annotated[
     str | None, typer.Option(help="print documents only for the parcels that are waiting to ship from this warehouse")
 ]
-File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PrintOptions:
+    orders: Orders = None
+    parcel: Parcels = None
+    warehouse: Warehouse = None
+    file: Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)] = (
+        None
+    )
 
 
 @command(app, "labels")
-def labels(
-    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
-) -> int:
+def labels(cli: Cli, options: PrintOptions) -> int:
     """Save shipping labels as one printable file, and list the parcels that have no label.
 
     An order ID selects the order's unshipped parcels, or all its parcels if none is left to ship. Exits with code 4 if
@@ -48,29 +57,24 @@ def labels(
 
     In a PDF file, a parcel's paper customs forms follow its label. Otherwise, print them with `parcels forms`.
     """
-    return _save(cli, "labels", _build(cli, "labels", orders or [], parcel or [], warehouse), file)
+    return _save(cli, "labels", options)
 
 
 @command(app, "forms")
-def forms(
-    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
-) -> int:
+def forms(cli: Cli, options: PrintOptions) -> int:
     """Save the customs forms that must travel with the parcels on paper as one printable file."""
-    return _save(cli, "forms", _build(cli, "forms", orders or [], parcel or [], warehouse), file)
+    return _save(cli, "forms", options)
 
 
 @command(app, "slips")
-def slips(
-    cli: Cli, *, orders: Orders = None, parcel: Parcels = None, warehouse: Warehouse = None, file: File = None
-) -> int:
+def slips(cli: Cli, options: PrintOptions) -> int:
     """Save packing slips as one printable HTML file."""
-    return _save(cli, "slips", _build(cli, "slips", orders or [], parcel or [], warehouse), file)
+    return _save(cli, "slips", options)
 
 
 def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None, *, default_name: str) -> None:
     """Write a printable file. A new file is readable only by its owner, because it contains addresses."""
     from orderwright.application.shipping.batch_types import FILE_SUFFIXES
-    from orderwright.domain.errors import CommandRefused
 
     suffix = FILE_SUFFIXES[media_type]
     file = file or Path(default_name + suffix)
@@ -100,20 +104,15 @@ def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse
         return build(selection, actor=current_actor())
 
 
-def _save(cli: Cli, kind: str, batch: "PrintBatch", file: Path | None) -> int:
+def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
+    batch = _build(cli, kind, options.orders or [], options.parcel or [], options.warehouse)
     for item in batch.skipped:
         cli.echo(f"skipped {item.order_id}{f'/{item.number}' if item.number else ''}: {item.reason}")
     if not batch.content:
-        cli.echo(
-            "no file was written"
-            + (
-                ""
-                if batch.skipped
-                else ": the pick list has nothing to print; to print specific orders, pass their IDs"
-            )
-        )
+        reason = ": the pick list has nothing to print; to print specific orders, pass their IDs"
+        cli.echo("no file was written" + ("" if batch.skipped else reason))
         return REFUSED  # a script must not go on to print an older file
-    write_document(cli, batch.content, batch.media_type, file, default_name=kind)
+    write_document(cli, batch.content, batch.media_type, options.file, default_name=kind)
     if batch.forms_left_out:
         parcels = ", ".join(batch.forms_left_out)
         cli.echo(f"the file lacks the paper customs forms of {parcels}; print them with `orderwright parcels forms`")

@@ -7,13 +7,21 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.orders import OrderId
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, execute, parse_lines, report
+from orderwright.entrypoints.cli.write_command_options import (
+    WRITE_OPTIONS,
+    OrderId,
+    apply,
+    checked_id,
+    execute,
+    parse_lines,
+    report,
+)
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
@@ -85,7 +93,7 @@ def _address(to: "Address | None") -> str:
     return ", ".join(filter(None, parts))
 
 
-@command(app, "shipped")
+@command(app, "shipped", options=WRITE_OPTIONS)
 def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -115,8 +123,6 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     correct: Annotated[
         bool, typer.Option("--correct", help="replace the tracking number or carrier of a parcel that has shipped")
     ] = False,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Report parcels as shipped. Workers then charge and notify the customers, and track the parcels.
 
@@ -132,7 +138,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     if len(orders) != 1:
         if parcel is not None or tracking or line or correct:
             raise Usage("--parcel, --tracking, --line and --correct need exactly one ORDER")
-        return _ship_batch(cli, orders, file, carrier, key=key, dry_run=dry_run)
+        return _ship_batch(cli, orders, file, carrier)
     request = ShipParcel(
         orders[0],
         parcel=parcel,
@@ -141,10 +147,10 @@ def shipped(  # noqa: PLR0913 - one parameter per option
         lines=parse_lines(line),
         correct=correct,
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *, key: str, dry_run: bool) -> int:
+def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) -> int:
     from orderwright.application.shipping.batch_shipping import BatchShipper, Shipment, describe_totals
     from orderwright.application.shipping.commands import ShipParcel
     from orderwright.application.shipping.shipment_csv import read_shipments
@@ -156,10 +162,10 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
             cli.echo(warning)
     effects = []
     with cli.runtime() as runtime:
-        shipper = BatchShipper(handler=runtime.handler(dry_run=dry_run), actor=current_actor(), key=key)
+        shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=current_actor(), key=cli.key)
 
         def ship(plan: "PlannedShipment") -> "CommandResult":
-            result = shipper.ship(plan, dry_run=dry_run)
+            result = shipper.ship(plan, dry_run=cli.dry_run)
             effects.append(result.effect)
             return result
 
@@ -169,32 +175,31 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str, *,
             ship,
             operation=ShipParcel.operation,
             summary="parcels shipped",
-            dry_run=dry_run,
             label=lambda plan: ": ".join(filter(None, (plan.location, plan.shipment.name))),
             rejected="skipped",
         )
     if totals := describe_totals(effects):
-        cli.echo(f"{'dry run: ' if dry_run else ''}in total: {', '.join(totals)}")
+        cli.echo(f"{'dry run: ' if cli.dry_run else ''}in total: {', '.join(totals)}")
     return code
 
 
-@command(app, "ready")
-def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
+@command(app, "ready", options=WRITE_OPTIONS)
+def mark_ready(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
     """Report that a store pickup parcel is ready. A worker then emails the customer."""
     from orderwright.application.shipping.commands import MarkReadyForPickup
 
-    return execute(cli, MarkReadyForPickup(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
+    return execute(cli, MarkReadyForPickup(checked_id(order_id), parcel=parcel))
 
 
-@command(app, "collected")
-def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None, key: Key = "", dry_run: DryRun = False) -> int:
+@command(app, "collected", options=WRITE_OPTIONS)
+def collected(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
     """Report that the customer collected a store pickup parcel. A worker then captures its payment."""
     from orderwright.application.shipping.commands import MarkCollected
 
-    return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel), key=key, dry_run=dry_run)
+    return execute(cli, MarkCollected(checked_id(order_id), parcel=parcel))
 
 
-@command(app, "set-details")
+@command(app, "set-details", options=WRITE_OPTIONS)
 def set_details(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -218,12 +223,9 @@ def set_details(  # noqa: PLR0913 - one parameter per option
     export_exemption: Annotated[
         str, typer.Option(help="the US export filing exemption or number, such as 'NOEEI 30.37(a)'")
     ] = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Enter a parcel's weight, size, customs data or service. The command also releases the hold SHIPPING_LABEL."""
     from orderwright.application.shipping.commands import SetParcelDetails
-    from orderwright.domain.shipping import CustomsEntry
 
     entries = []
     for text in customs or ():
@@ -242,11 +244,11 @@ def set_details(  # noqa: PLR0913 - one parameter per option
         service=service,
         export_exemption=export_exemption,
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "short")
-def short(  # noqa: PLR0913 - one parameter per option
+@command(app, "short", options=WRITE_OPTIONS)
+def short(
     cli: Cli,
     *,
     order_id: OrderId,
@@ -262,8 +264,6 @@ def short(  # noqa: PLR0913 - one parameter per option
             "for this parcel is ignored as a duplicate",
         ),
     ] = False,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Report units as missing from the shelf, so that the order is allocated other stock.
 
@@ -273,9 +273,9 @@ def short(  # noqa: PLR0913 - one parameter per option
 
     request = ReportShortPick(checked_id(order_id), parcel=parcel, lines=parse_lines(line) or (), additional=additional)
     with cli.runtime() as runtime:
-        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    duplicate = "" if key else "already reported, nothing written off; if more units are missing, use --additional"
-    code = report(cli, request, result, dry_run=dry_run, duplicate=duplicate)
+        result = apply(cli, runtime, request)
+    duplicate = "" if cli.key else "already reported, nothing written off; if more units are missing, use --additional"
+    code = report(cli, request, result, duplicate=duplicate)
     missing = sum(units.quantity for units in result.effect.units)
     if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
         cli.echo(
@@ -284,3 +284,11 @@ def short(  # noqa: PLR0913 - one parameter per option
             "left. Recount the stock, and record any units that you find with `orderwright stock adjust`"
         )
     return code
+
+
+@command(app, "unpack", options=WRITE_OPTIONS)
+def unpack(cli: Cli, *, order_id: OrderId, parcel: Number = None) -> int:
+    """Report that a packed parcel's box is empty and its units are back on the shelf."""
+    from orderwright.application.shipping.packing import UnpackParcel
+
+    return execute(cli, UnpackParcel(checked_id(order_id), parcel=parcel))

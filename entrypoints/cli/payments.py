@@ -9,13 +9,12 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.write_command_options import (
-    DryRun,
-    Key,
+    WRITE_OPTIONS,
     Note,
+    OrderId,
+    apply,
     checked_id,
     execute,
     parse_lines,
@@ -25,7 +24,7 @@ from orderwright.entrypoints.cli.write_command_options import (
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 
 
-@command(app, "refund")
+@command(app, "refund", options=WRITE_OPTIONS)
 def refund(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -47,8 +46,6 @@ def refund(  # noqa: PLR0913 - one parameter per option
     everything: Annotated[bool, typer.Option("--all", help="refund everything that can still be refunded")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Refund all or part of an order. A worker sends the refund to the payment gateway and emails the customer."""
     from orderwright.application.amounts import parse_decimal_or_minor_units
@@ -58,41 +55,37 @@ def refund(  # noqa: PLR0913 - one parameter per option
         raise Usage("specify what to refund: --line LINE:QUANTITY, --shipping, --amount 5.00, or --all")
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
+        handler = runtime.handler(dry_run=cli.dry_run)
         minor_units = (
             None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
         )
         request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
-        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request, result, dry_run=dry_run, duplicate=f"already refunded with the key {key}")
+        result = apply(cli, runtime, request)
+    return report(cli, request, result, duplicate=f"already refunded with the key {cli.key}")
 
 
-@command(app, "withdraw")
+@command(app, "withdraw", options=WRITE_OPTIONS)
 def withdraw(
     cli: Cli,
     *,
     order_id: OrderId,
     number: Annotated[int, typer.Argument(metavar="REFUND", help="refund number, as shown by `orders show`", min=1)],
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Cancel the part of a refund that the payment gateway has not paid to the customer."""
     from orderwright.application.payments.commands import WithdrawRefund
 
     request = WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "refund-failed")
+@command(app, "refund-failed", options=WRITE_OPTIONS)
 def refund_failed(
     cli: Cli,
     *,
     order_id: OrderId,
     reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="the payment gateway's ID of the refund")],
     code: Annotated[str, typer.Option(help="the payment gateway's failure code for the refund")] = "bounced",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Record that a refund failed after the payment gateway had confirmed it.
 
@@ -101,12 +94,12 @@ def refund_failed(
     from orderwright.application.payments.commands import RecordRefundBounced
 
     request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "sync")
-def sync(cli: Cli, *, order_id: OrderId, key: Key = "", dry_run: DryRun = False) -> int:
+@command(app, "sync", options=WRITE_OPTIONS)
+def sync(cli: Cli, *, order_id: OrderId) -> int:
     """Have a worker record the captures, refunds and disputes that were made directly at the payment gateway."""
     from orderwright.application.payments.commands import SyncPayment
 
-    return execute(cli, SyncPayment(checked_id(order_id)), key=key, dry_run=dry_run)
+    return execute(cli, SyncPayment(checked_id(order_id)))

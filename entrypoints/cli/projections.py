@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.replay import run_replay, warn_if_unassigned
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import Projections
+    from orderwright.entrypoints.bootstrap.projections import Projections
 
 app = group("projections", "Monitor and manage the projections that build read models from events.")
 

@@ -148,7 +148,8 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
         start = None if since is None else _period_start(cli, runtime, since, days)
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
-        money = _compare_payments(cli, runtime, _Scope(statement, count, days, start, timeout), summary_lines)
+        scope = _Scope(statement, count, days, start, timedelta(seconds=timeout))
+        money = _compare_payments(cli, runtime, scope, summary_lines)
         differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted, start)))
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
         if start:
@@ -167,7 +168,7 @@ class _Scope(NamedTuple):
     count_file: Path | None
     days: int | None
     since: datetime | None
-    timeout_s: float
+    timeout: timedelta
 
 
 class DifferenceCounter:
@@ -201,13 +202,9 @@ def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) ->
 def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
     features = runtime.gateway.payment_features
-    use_api = (
-        features.listing
-        and not scope.statement
-        and (features.has_credentials(runtime.settings) or not scope.count_file)
-    )
-    if use_api:
-        return _compare_provider(runtime, scope.days, scope.since, timedelta(seconds=scope.timeout_s), summary_lines)
+    can_list = features.listing and not scope.statement
+    if can_list and (features.has_credentials(runtime.settings) or not scope.count_file):
+        return _compare_provider(runtime, scope, summary_lines)
     if scope.days:
         raise typer.BadParameter(
             "this option applies only when payments are read from Stripe's API, not from a --statement file",
@@ -222,21 +219,19 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
     export = runtime.gateway.export(scope.statement) if scope.statement else None
     if export:
         return _compare_export(runtime, export, scope.since, summary_lines)
-    return _compare_ledger(runtime, scope.statement, scope.since, timedelta(seconds=scope.timeout_s), summary_lines)
+    return _compare_ledger(runtime, scope, summary_lines)
 
 
-def _compare_ledger(
-    runtime: "Runtime", statement: Path | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
-) -> "Iterator[Difference]":
+def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
     """Yield payment differences, then append the totals to `summary_lines`."""
     query = runtime.queries.reconciliation
     hints = set[str]()  # a period reads the file more than once
-    read_ledger = partial(runtime.gateway.statement, statement, on_incomplete=partial(hints.add, INCOMPLETE))
-    recent = query.operations(read_ledger, since, is_file=statement is not None) if since else None
+    read_ledger = partial(runtime.gateway.statement, scope.statement, on_incomplete=partial(hints.add, INCOMPLETE))
+    recent = query.operations(read_ledger, scope.since, is_file=scope.statement is not None) if scope.since else None
     with progress("reading payments") as show:
-        money = query.statement(recent or read_ledger(), timeout, show)
+        money = query.statement(recent or read_ledger(), scope.timeout, show)
         for difference in money.compare():
-            if statement and difference.kind == "unknown there":
+            if scope.statement and difference.kind == "unknown there":
                 hints.add(MAYBE_INCOMPLETE)
             yield difference
     summary_lines += [INCOMPLETE] if INCOMPLETE in hints else hints
@@ -254,14 +249,13 @@ def _compare_ledger(
         summary_lines.append(line)
 
 
-def _compare_provider(
-    runtime: "Runtime", days: int | None, since: datetime | None, timeout: timedelta, summary_lines: list[str]
-) -> "Iterator[Difference]":
+def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
     query = runtime.queries.reconciliation
-    created = datetime.now(UTC) - timedelta(days=days) if days else None
+    created = datetime.now(UTC) - timedelta(days=scope.days) if scope.days else None
     with progress("reading payments") as show:
-        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, timeout, show)
-        yield from _suggest_sync(comparison.compare_changes(since) if since else comparison.compare(), summary_lines)
+        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, scope.timeout, show)
+        differences = comparison.compare_changes(scope.since) if scope.since else comparison.compare()
+        yield from _suggest_sync(differences, summary_lines)
     summary_lines.append(f"{comparison.compared} payments at Stripe compared")
 
 

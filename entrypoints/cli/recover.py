@@ -1,6 +1,5 @@
 """`orderwright recover`: make a restored database safe to use."""
 
-import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
@@ -12,9 +11,10 @@ from orderwright.domain.event_summary_formatting import format_count, format_tim
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.dlq_bulk import current_operator
-from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.write_command_options import Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.recovery.orders import OrderOutcome, OrderRecovery
@@ -36,7 +36,7 @@ def recover(
     cli: Cli,
     *,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="show what was lost, without changing anything")] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")] = False,
+    yes: Yes = False,
 ) -> int:
     """Record what a restored database has lost, so that nothing is charged, refunded or shipped twice.
 
@@ -51,7 +51,8 @@ def recover(
         runtime.maintenance.require_schema()
         runtime.maintenance.migrations().verify()
         if not (dry_run or yes):
-            _confirm()
+            effect = "record lost calls, hold orders, repeat erasures and end all dashboard logins"
+            confirm(effect, answer="recover", prompt="recover")
         restores = restore_log(runtime)
         with progress("reading events") as show:
             orders = order_recovery(runtime, current_actor(), show, dry_run=dry_run)
@@ -67,17 +68,10 @@ def recover(
                 restores.mark_erasures_repeated(restore.at)
                 runtime.maintenance.rebuild_job_queue(show)
             outcomes = list(orders.check_orders(restore, erased))
-        _report(cli, outcomes, [*_summary(orders, restore, outcomes), *_access(credentials)])
+        cli.rows(map(asdict, outcomes), ["order_id", "result", "detail"], empty="the providers show no lost calls")
+        cli.echo("\n".join([*_summary(orders, restore, outcomes), *_access(credentials)]))
     cli.echo("dry run: nothing was changed" if dry_run else "dashboard logins have ended; you can start the services")
     return PARTIAL if any(outcome.result in {"unchecked", "repeated"} for outcome in outcomes) else OK
-
-
-def _confirm() -> None:
-    effect = "record lost calls, hold orders, repeat erasures and end all dashboard logins"
-    if not sys.stdin.isatty():
-        raise Usage(f"this would {effect}; pass --yes to confirm, or --dry-run to preview")
-    if typer.prompt(f"this will {effect}; type recover to continue", err=True) != "recover":
-        raise Usage("the confirmation did not match; nothing was changed")
 
 
 def _repeat_erasures(cli: Cli, runtime: "Runtime", *, dry_run: bool) -> set[str]:
@@ -89,11 +83,6 @@ def _repeat_erasures(cli: Cli, runtime: "Runtime", *, dry_run: bool) -> set[str]
     for warning in result.warnings():
         cli.echo(f"warning: {warning}")
     return set(result.unfinished_orders)
-
-
-def _report(cli: Cli, outcomes: Sequence["OrderOutcome"], advice: Sequence[str]) -> None:
-    cli.rows(map(asdict, outcomes), ["order_id", "result", "detail"], empty="the providers show no lost calls")
-    cli.echo("\n".join(advice))
 
 
 def _summary(orders: "OrderRecovery", restore: "Restore", outcomes: Sequence["OrderOutcome"]) -> Iterator[str]:

@@ -1,8 +1,9 @@
 """Options shared by the CLI commands that refund or replace goods."""
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -11,18 +12,13 @@ from orderwright.domain.returns.events import EarlierRefunds, Resolution
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.write_command_options import read_input, report
+from orderwright.entrypoints.cli.operator_identity import note as parse_note
+from orderwright.entrypoints.cli.write_command_options import Note, apply, read_input, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.command import OrderCommand
     from orderwright.domain.values import Address
 
-Refund = Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")]
-Exchange = Annotated[
-    bool, typer.Option("--exchange", help="send the customer replacement goods in a new order, free of charge")
-]
-NoRefund = Annotated[bool, typer.Option("--no-refund", help="give the customer neither a refund nor a replacement")]
 Fee = Annotated[
     str | None, typer.Option(help="fee to subtract from the refund; include the decimal places (5.00, not 5)")
 ]
@@ -53,12 +49,40 @@ Earlier = Annotated[
 ]
 
 
-def parse_resolution(*, refund: bool, exchange: bool, no_refund: bool, required: bool = True) -> Resolution | None:
-    flags = {Resolution.REFUND: refund, Resolution.REPLACE: exchange, Resolution.NONE: no_refund}
-    chosen = [resolution for resolution, is_set in flags.items() if is_set]
-    if len(chosen) > 1 or (required and not chosen):
-        raise Usage("specify one of --refund, --exchange and --no-refund")
-    return chosen[0] if chosen else None
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Options:
+    """The options of a command that can either refund or replace."""
+
+    refund: Annotated[bool, typer.Option("--refund", help="refund what the customer paid for the units")] = False
+    exchange: Annotated[
+        bool, typer.Option("--exchange", help="send the customer replacement goods in a new order, free of charge")
+    ] = False
+    no_refund: Annotated[
+        bool, typer.Option("--no-refund", help="give the customer neither a refund nor a replacement")
+    ] = False
+    fee: Fee = None
+    shipping: Shipping = False
+    sku: Skus = None
+    ship_to: ShipTo = None
+    replacement_id: ReplacementId = ""
+    earlier_refunds: Earlier = None
+    note: Note = ""
+
+    def arguments(self, *, needs_resolution: bool = True) -> dict[str, Any]:
+        """Return the arguments of `SettlingCommand`, except for the fee, which depends on the order's currency."""
+        flags = {Resolution.REFUND: self.refund, Resolution.REPLACE: self.exchange, Resolution.NONE: self.no_refund}
+        chosen = [resolution for resolution, is_set in flags.items() if is_set]
+        if len(chosen) > 1 or (needs_resolution and not chosen):
+            raise Usage("specify one of --refund, --exchange and --no-refund")
+        return {
+            "resolution": chosen[0] if chosen else None,
+            "shipping": self.shipping,
+            "skus": parse_skus(self.sku),
+            "address": read_address(self.ship_to),
+            "replacement_id": self.replacement_id,
+            "earlier_refunds": self.earlier_refunds,
+            "note": parse_note(self.note),
+        }
 
 
 def parse_skus(options: list[str] | None) -> dict[int, str]:
@@ -87,13 +111,11 @@ def read_address(path: Path | None) -> "Address | None":
     return None if path is None else parse_ship_to(read_input(path))
 
 
-def execute_with_fee(
-    cli: Cli, build: Callable[..., "OrderCommand"], order_id: str, fee: str | None, *, key: str, dry_run: bool
-) -> int:
+def execute_with_fee(cli: Cli, build: Callable[..., "OrderCommand"], order_id: str, fee: str | None) -> int:
     """Parse the fee in the order's currency, run `build(order_id, fee=...)`, and return the exit code."""
     encoded = parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
+        handler = runtime.handler(dry_run=cli.dry_run)
         request = build(order_id, fee=0 if fee is None else parse_fee(fee, handler.currency(encoded)))
-        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, request, result, dry_run=dry_run)
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)

@@ -33,7 +33,6 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     outgoing_webhooks,
     parcel_claims,
     parcel_printing,
-    parcel_unpacking,
     parcels,
     payments,
     projections,

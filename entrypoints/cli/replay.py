@@ -12,7 +12,8 @@ from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import Projections, Runtime
+    from orderwright.entrypoints.bootstrap import Runtime
+    from orderwright.entrypoints.bootstrap.projections import Projections
 
 
 @command(app, "replay", data=True)
@@ -54,19 +55,13 @@ def replay(
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
         if dry_run:
-            return _dry_run(cli, projections, names)
+            lines = projections.status(names, configured=projections.configured_names())
+            cli.rows(map(asdict, lines), ["name", "position", "head", "state", "rebuilds"])
+            cli.echo("dry run: a replay would rebuild these read models from all events")
+            return 0
         if verify:
             return _verify(cli, projections, names)
         return run_replay(cli, runtime, names, resume="never" if restart else "if_possible", build_only=no_switch)
-
-
-def _dry_run(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
-    cli.rows(
-        [asdict(projection) for projection in projections.status(names, configured=projections.configured_names())],
-        ["name", "position", "head", "state", "rebuilds"],
-    )
-    cli.echo("dry run: a replay would rebuild these read models from all events")
-    return 0
 
 
 def _verify(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
@@ -97,10 +92,7 @@ def run_replay(
     if outcomes is None:
         cli.echo("interrupted: queries still use the old read models; repeat the command to resume")
         return INTERRUPTED
-    cli.rows(
-        [asdict(projection) for projection in outcomes],
-        ["name", "position", "rows", "reason", "version", "resumed_from"],
-    )
+    cli.rows(map(asdict, outcomes), ["name", "position", "rows", "reason", "version", "resumed_from"])
     for outcome in outcomes:
         name = outcome.name
         if outcome.reason:

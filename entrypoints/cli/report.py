@@ -6,10 +6,9 @@ from typing import Annotated, Literal
 
 import typer
 
-from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import usage_errors
 
 
 @command(app, "report")
@@ -62,10 +61,8 @@ def report(
     from orderwright.application.reports import REPORTS
     from orderwright.application.reports.period import Period
 
-    try:
+    with usage_errors("--"):
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
-    except CommandRefused as error:
-        raise Usage(f"--{error}") from None
     cli.has_result, columns = True, REPORTS[name].columns
     if as_json:
         output_format = "json"

@@ -16,9 +16,15 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.orders import OrderId
 from orderwright.entrypoints.cli.parcel_printing import write_document
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, Note, checked_id, execute, parse_lines
+from orderwright.entrypoints.cli.write_command_options import (
+    WRITE_OPTIONS,
+    Note,
+    OrderId,
+    checked_id,
+    execute,
+    parse_lines,
+)
 
 if TYPE_CHECKING:
     from orderwright.application.returns.queries import ReturnEntry
@@ -57,7 +63,7 @@ def _table_row(entry: "ReturnEntry") -> dict[str, Any]:
     }
 
 
-@command(app, "create")
+@command(app, "create", options=WRITE_OPTIONS)
 def create(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -84,8 +90,6 @@ def create(  # noqa: PLR0913 - one parameter per option
         bool, typer.Option("--unbilled", help="take back goods that shipped after their cancellation or twice")
     ] = False,
     note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Create an approved return for shipped units of an open or closed order.
 
@@ -106,48 +110,42 @@ def create(  # noqa: PLR0913 - one parameter per option
         note=parse_note(note),
         unbilled=unbilled,
     )
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "approve")
-def approve(
-    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "approve", options=WRITE_OPTIONS)
+def approve(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Approve a requested return."""
     from orderwright.application.returns.commands import ApproveReturn
 
     request = ApproveReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "reject")
-def reject(
-    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "reject", options=WRITE_OPTIONS)
+def reject(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Reject a requested return."""
     from orderwright.application.returns.commands import RejectReturn
 
     request = RejectReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "cancel")
-def cancel(
-    cli: Cli, *, order_id: OrderId, number: Number, note: Note = "", key: Key = "", dry_run: DryRun = False
-) -> int:
+@command(app, "cancel", options=WRITE_OPTIONS)
+def cancel(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> int:
     """Cancel a return for which no goods have arrived."""
     from orderwright.application.returns.commands import CancelReturn
 
     request = CancelReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request, key=key, dry_run=dry_run)
+    return execute(cli, request)
 
 
-@command(app, "buy-label")
-def buy_label(cli: Cli, *, order_id: OrderId, number: Number, key: Key = "", dry_run: DryRun = False) -> int:
+@command(app, "buy-label", options=WRITE_OPTIONS)
+def buy_label(cli: Cli, *, order_id: OrderId, number: Number) -> int:
     """Have a worker buy a prepaid label for an existing return."""
     from orderwright.application.returns.commands import RequestReturnLabel
 
-    return execute(cli, RequestReturnLabel(checked_id(order_id), number=number), key=key, dry_run=dry_run)
+    return execute(cli, RequestReturnLabel(checked_id(order_id), number=number))
 
 
 @command(app, "label")
@@ -168,7 +166,7 @@ def save_label(
     write_document(cli, file.content(), file.media_type, path, default_name="return-label")
 
 
-@command(app, "receive")
+@command(app, "receive", options=WRITE_OPTIONS)
 def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -180,8 +178,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
         list[str] | None,
         typer.Option(
             help="returned units that arrived, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1 "
-            "(default: all units that are still "
-            "expected)"
+            "(default: all units that are still expected)"
         ),
     ] = None,
     damaged: Annotated[
@@ -195,18 +192,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
         str,
         typer.Option(help="warehouse that received the returned goods (default: the warehouse named in the return)"),
     ] = "",
-    refund: settlement.Refund = False,
-    exchange: settlement.Exchange = False,
-    no_refund: settlement.NoRefund = False,
-    fee: settlement.Fee = None,
-    shipping: settlement.Shipping = False,
-    sku: settlement.Skus = None,
-    ship_to: settlement.ShipTo = None,
-    replacement_id: settlement.ReplacementId = "",
-    earlier_refunds: settlement.Earlier = None,
-    note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
+    terms: settlement.Options,
 ) -> int:
     """Record that returned goods have arrived. With --refund, --exchange or --no-refund, also complete the return."""
     from orderwright.application.returns.commands import ReceiveReturn
@@ -223,82 +209,24 @@ def receive(  # noqa: PLR0913 - one parameter per option
         lines=parse_lines(line),
         damaged=parse_lines(damaged, "--damaged"),
         warehouse=warehouse,
-        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund, required=False),
-        shipping=shipping,
-        skus=settlement.parse_skus(sku),
-        address=settlement.read_address(ship_to),
-        replacement_id=replacement_id,
-        earlier_refunds=earlier_refunds,
-        note=parse_note(note),
+        **terms.arguments(needs_resolution=False),
     )
-    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+    return settlement.execute_with_fee(cli, build, order_id, terms.fee)
 
 
-@command(app, "settle")
-def settle(  # noqa: PLR0913 - one parameter per option
-    cli: Cli,
-    *,
-    order_id: OrderId,
-    number: Number,
-    refund: settlement.Refund = False,
-    exchange: settlement.Exchange = False,
-    no_refund: settlement.NoRefund = False,
-    fee: settlement.Fee = None,
-    shipping: settlement.Shipping = False,
-    sku: settlement.Skus = None,
-    ship_to: settlement.ShipTo = None,
-    replacement_id: settlement.ReplacementId = "",
-    earlier_refunds: settlement.Earlier = None,
-    note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
-) -> int:
+@command(app, "settle", options=WRITE_OPTIONS)
+def settle(cli: Cli, *, order_id: OrderId, number: Number, terms: settlement.Options) -> int:
     """Complete a return by refunding or exchanging the units that have arrived."""
     from orderwright.application.returns.commands import SettleReturn
 
-    build = partial(
-        SettleReturn,
-        number=number,
-        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund),
-        shipping=shipping,
-        skus=settlement.parse_skus(sku),
-        address=settlement.read_address(ship_to),
-        replacement_id=replacement_id,
-        earlier_refunds=earlier_refunds,
-        note=parse_note(note),
-    )
-    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+    build = partial(SettleReturn, number=number, **terms.arguments())
+    return settlement.execute_with_fee(cli, build, order_id, terms.fee)
 
 
-@command(app, "resolve-cancelled")
-def resolve_cancelled(  # noqa: PLR0913 - one parameter per option
-    cli: Cli,
-    *,
-    order_id: OrderId,
-    refund: settlement.Refund = False,
-    exchange: settlement.Exchange = False,
-    no_refund: settlement.NoRefund = False,
-    fee: settlement.Fee = None,
-    shipping: settlement.Shipping = False,
-    sku: settlement.Skus = None,
-    ship_to: settlement.ShipTo = None,
-    replacement_id: settlement.ReplacementId = "",
-    earlier_refunds: settlement.Earlier = None,
-    note: Note = "",
-    key: Key = "",
-    dry_run: DryRun = False,
-) -> int:
+@command(app, "resolve-cancelled", options=WRITE_OPTIONS)
+def resolve_cancelled(cli: Cli, *, order_id: OrderId, terms: settlement.Options) -> int:
     """Compensate the customer for the cancelled units of a replacement order."""
     from orderwright.application.returns.lost_and_damaged_parcels import ResolveCancelledReplacement
 
-    build = partial(
-        ResolveCancelledReplacement,
-        resolution=settlement.parse_resolution(refund=refund, exchange=exchange, no_refund=no_refund),
-        shipping=shipping,
-        skus=settlement.parse_skus(sku),
-        address=settlement.read_address(ship_to),
-        replacement_id=replacement_id,
-        earlier_refunds=earlier_refunds,
-        note=parse_note(note),
-    )
-    return settlement.execute_with_fee(cli, build, order_id, fee, key=key, dry_run=dry_run)
+    build = partial(ResolveCancelledReplacement, **terms.arguments())
+    return settlement.execute_with_fee(cli, build, order_id, terms.fee)

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.application.queries.display_formatting import counted
-from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
+from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, usage_errors
 
 if TYPE_CHECKING:
     from orderwright.application.reports.rule_preview import OrderPreview
@@ -48,10 +47,8 @@ def preview(
     from orderwright.application.reports.period import Period
     from orderwright.application.reports.rule_preview import RulePreview
 
-    try:
+    with usage_errors("--"):
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
-    except CommandRefused as error:
-        raise Usage(f"--{error}") from None
     if path := hold_rule or cli.settings.hold_rule:
         check_rule("hold_rule", path)
     steps = load_steps(cli.settings.custom_steps) | load_steps(step or ())

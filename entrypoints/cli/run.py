@@ -94,17 +94,15 @@ def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Co
     settings = runtime.settings
     runtime.maintenance.require_schema()
     roles.add("worker", lambda heartbeat: processes.step_worker(runtime.with_own_pools(), heartbeat=heartbeat))
-    roles.add("relay", lambda heartbeat: processes.relay(runtime, heartbeat=heartbeat))
-    roles.add("intake", lambda heartbeat: processes.intake_process(runtime, heartbeat=heartbeat))
+    roles.add("relay", partial(processes.relay, runtime))
+    roles.add("intake", partial(processes.intake_process, runtime))
     if settings.shops and "shop-sync" not in omitted:
         from orderwright.entrypoints.bootstrap import shops
 
         roles.add("shop-sync", partial(shops.process, runtime))
 
-    roles.add("projector", lambda heartbeat: processes.projector(runtime, heartbeat=heartbeat), stops_last=True)
-    roles.add(
-        "dlq-consumer", lambda heartbeat: processes.dead_letter_consumer(runtime, heartbeat=heartbeat), stops_last=True
-    )
+    roles.add("projector", partial(processes.projector, runtime), stops_last=True)
+    roles.add("dlq-consumer", partial(processes.dead_letter_consumer, runtime), stops_last=True)
     roles.add("webhook-sender", runtime.outgoing_webhooks.sender, stops_last=True)
     if settings.alert_mail and "alerts" not in omitted:
         from orderwright.entrypoints.bootstrap.doctor import alert_worker

@@ -1,7 +1,5 @@
 """`orderwright settings`: view, change and roll back runtime settings. Changes take effect without a restart."""
 
-from functools import partial
-from itertools import takewhile
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -215,15 +213,16 @@ def watch(
 ) -> None:
     """Print the current settings version and each later change, until Ctrl-C."""
     with cli.runtime() as runtime:
-        editor, next_revision = runtime.live_settings.editor(), runtime.live_settings.subscribe()
+        editor = runtime.live_settings.editor()
+        store = runtime.live_settings.store()
         last_version = max(0, editor.current().version - 1)
         while until is None or last_version < until:
-            revision = next_revision(last_version, 5.0)
+            revision = store.wait(last_version, 5.0)
             if revision is None:
                 continue
             entries = editor.history(revision.version - last_version, revision.version + 1)
-            new = takewhile(partial(_is_newer, last_version), entries)
-            for change, changed in reversed(list(new)):
+            new = [(change, changed) for change, changed in entries if change.version > last_version]
+            for change, changed in reversed(new):
                 row = _history_row(cli, change, changed)
                 line = f"version {change.version} by {change.who}: {row['changed']} ({change.why})"
                 print(line if cli.output_format == "table" else to_json(row), flush=True)
@@ -247,10 +246,6 @@ def _change(cli: Cli, edit: "Edit", reason: str, expect: int | None, *, dry_run:
         cli.echo(f"dry run: version {version} remains active" if dry_run else f"version {version} is active")
     else:
         cli.object({"version": version, "stored": not dry_run and bool(changed), "changed": _diff_rows(changed)})
-
-
-def _is_newer(version: int, entry: "tuple[Change, Sequence[Difference]]") -> bool:
-    return entry[0].version > version
 
 
 def _parse_assignment(text: str) -> tuple[str, str]:

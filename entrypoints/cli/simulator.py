@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import WithParent
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.signals import stop_with_parent
+from orderwright.entrypoints.cli.web import PortFile
 
 if TYPE_CHECKING:
-    from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
     from orderwright.entrypoints.bootstrap.simulator import Behavior
 
 
@@ -31,9 +32,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
         str, typer.Option(help="address to listen on; the simulator does not authenticate requests")
     ] = "127.0.0.1",
     port: Annotated[int, typer.Option(help="port to listen on; 0 picks a free port", min=0, max=65535)] = 0,
-    port_file: Annotated[
-        Path | None, typer.Option(help="file to which the server writes its port number after it starts")
-    ] = None,
+    port_file: PortFile = None,
     seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
     latency_ms: Annotated[int | None, typer.Option(help="fixed response delay in milliseconds", min=0)] = None,
     behaviour: Annotated[
@@ -54,15 +53,25 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     The carrier returns sample label files, so the ledger contains addresses; `sample_labels` in --behaviour turns
     this off. If a warehouse is `manual`, the carrier delivers parcels without a reported handover (`drop_offs`).
     """
+    from orderwright.entrypoints.bootstrap import is_local_host
+
     cli.start_logging()
-    _check_host(host, exposed=exposed)
-    _require_httptools()
+    if not exposed and not is_local_host(host):
+        raise Usage(
+            f"--host {host} would let other machines reach the simulator without authentication; if you want that, "
+            "also pass --exposed"
+        )
+    try:
+        import httptools  # noqa: F401 - availability check
+    except ImportError:
+        raise Misconfigured("the simulator needs the httptools package: pip install httptools") from None
     from orderwright.entrypoints.bootstrap.simulator import LedgerInUse, SimulatorConfig, serve
 
     ledger_path = ledger or cli.settings.data_dir / "ledger.db"
     ledger_path.parent.mkdir(parents=True, exist_ok=True)
     configuration = _parse_behavior(cli, behaviour, latency_ms)
-    heartbeat = _heartbeat(cli)
+    directory = cli.settings.runtime_dir
+    heartbeat = NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)
     if with_parent:
         stop_with_parent()
     try:
@@ -83,23 +92,6 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
         heartbeat.close()
 
 
-def _check_host(host: str, *, exposed: bool) -> None:
-    from orderwright.entrypoints.bootstrap import is_local_host
-
-    if not exposed and not is_local_host(host):
-        raise Usage(
-            f"--host {host} would let other machines reach the simulator without authentication; if you want that, "
-            "also pass --exposed"
-        )
-
-
-def _heartbeat(cli: Cli) -> "Heartbeat | NullHeartbeat":
-    from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
-
-    directory = cli.settings.runtime_dir
-    return NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)
-
-
 def _parse_behavior(cli: Cli, text: str, latency_ms: int | None) -> "Behavior":
     from pydantic import ValidationError
 
@@ -116,10 +108,3 @@ def _parse_behavior(cli: Cli, text: str, latency_ms: int | None) -> "Behavior":
         raise Usage(f"--behaviour: {'.'.join(map(str, first['loc'])) or 'JSON'}: {first['msg']}") from None
     except (ValueError, TypeError) as error:
         raise Usage(f"--behaviour is not a JSON object: {error}") from None
-
-
-def _require_httptools() -> None:
-    try:
-        import httptools  # noqa: F401 - availability check
-    except ImportError:
-        raise Misconfigured("the simulator needs the httptools package: pip install httptools") from None

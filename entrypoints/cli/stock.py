@@ -13,10 +13,17 @@ from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
 from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
+from orderwright.entrypoints.cli.operator_identity import Reason, required_reason
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
 from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id, describe, report
+from orderwright.entrypoints.cli.write_command_options import (
+    DRY_RUN_OPTION,
+    WRITE_OPTIONS,
+    apply,
+    checked_id,
+    describe,
+    report,
+)
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
@@ -25,7 +32,7 @@ COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered
 _FURTHER_PART = "; if these are further units, pass a new --part"
 
 
-@command(app, "receive")
+@command(app, "receive", options=DRY_RUN_OPTION)
 def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -57,7 +64,6 @@ def receive(  # noqa: PLR0913 - one parameter per option
             help="CSV file of received stock, with the columns `warehouse`, `sku` and `quantity`", exists=True
         ),
     ] = None,
-    dry_run: DryRun = False,
 ) -> int:
     """Add delivered goods to stock. Repeating the command with the same delivery ID adds only SKUs not yet recorded.
 
@@ -78,16 +84,16 @@ def receive(  # noqa: PLR0913 - one parameter per option
     checked_id(delivery, "--delivery")
     if file is not None:
         rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
-        return _receive_rows(cli, merge_rows(rows), delivery, part, dry_run=dry_run)
+        return _receive_rows(cli, merge_rows(rows), delivery, part)
     row = stock_input.single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, [row])
-        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
+        result = apply(cli, runtime, request)
         window_s = runtime.settings.consolidation_window_s
-    if dry_run or not result.applied:
+    if cli.dry_run or not result.applied:
         duplicate = f"delivery {delivery} was already recorded{_FURTHER_PART}"
-        return report(cli, request, result, dry_run=dry_run, duplicate=duplicate)
+        return report(cli, request, result, duplicate=duplicate)
     remarks = [*map(str, result.effect.incoming), *filter(None, [result.notice])]
     cli.echo("; ".join([f"received {quantity} of {sku} at {warehouse}", *remarks]))
     if window_s and (orders := result.effect.other_orders):
@@ -99,7 +105,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     return OK
 
 
-def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, dry_run: bool) -> int:
+def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> int:
     from orderwright.application.stock.commands import MAX_DELIVERY_ITEMS, ReceiveDelivery, ReceiveStock
 
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
@@ -114,22 +120,22 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str, *, d
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, rows)
         for batch in parts:
-            result = runtime.handler(dry_run=dry_run).execute(batch, actor=current_actor(), dry_run=dry_run)
+            result = apply(cli, runtime, batch)
             earlier -= len(result.effect.stock)
-            for change in result.effect.stock if dry_run else ():
+            for change in result.effect.stock if cli.dry_run else ():
                 cli.echo(str(change))
             duplicate = f"was already recorded{_FURTHER_PART}"
-            text = describe(ReceiveStock.operation, result, dry_run=dry_run, duplicate=duplicate)
-            cli.echo(f"{'dry run: ' if dry_run else ''}delivery {delivery}: {text}")
+            text = describe(ReceiveStock.operation, result, dry_run=cli.dry_run, duplicate=duplicate)
+            cli.echo(f"{'dry run: ' if cli.dry_run else ''}delivery {delivery}: {text}")
     if empty := [row for row in rows if not row.units]:
         cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
     summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")
-    cli.echo(f"dry run: {summary}" if dry_run else summary)
+    cli.echo(f"dry run: {summary}" if cli.dry_run else summary)
     return PARTIAL if empty else OK
 
 
-@command(app, "adjust", context={"ignore_unknown_options": True})
-def adjust(  # noqa: PLR0913 - one parameter per option
+@command(app, "adjust", options=WRITE_OPTIONS, context={"ignore_unknown_options": True})
+def adjust(
     cli: Cli,
     *,
     warehouse: Warehouse = None,
@@ -150,8 +156,6 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             exists=True,
         ),
     ] = None,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Correct a stock level by the number of units lost or found.
 
@@ -159,35 +163,32 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     """
     from orderwright.application.stock.commands import AdjustStock
 
-    if key:
-        checked_id(key, "--key")
-    elif file is not None and not dry_run:
+    if cli.key:
+        checked_id(cli.key, "--key")
+    elif file is not None and not cli.dry_run:
         raise Usage(
             "--file needs --key. Pass an idempotency key, such as count-2026-06, so that a rerun "
             "does not adjust the stock twice"
         )
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
 
         def request(row: StockRow) -> AdjustStock:
             explanation = required_reason(row.extra.get("reason") or reason)
             return AdjustStock(row.warehouse, decode_id(row.sku), row.units, reason=explanation)
 
         def adjust_row(row: StockRow) -> "CommandResult":
-            return handler.execute(request(row), actor=current_actor(), key=key, dry_run=dry_run)
+            return apply(cli, runtime, request(row))
 
         if file is None:
             row = stock_input.single_row(warehouse, sku, quantity)
             stock_input.check_warehouses(cli, runtime, [row])
-            return report(cli, request(row), adjust_row(row), dry_run=dry_run)
+            return report(cli, request(row), adjust_row(row))
         table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
         rows = merge_rows(stock_input.read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
         stock_input.check_warehouses(cli, runtime, rows)
-        return execute_rows(
-            cli, rows, adjust_row, operation=AdjustStock.operation, summary="SKUs adjusted", dry_run=dry_run
-        )
+        return execute_rows(cli, rows, adjust_row, operation=AdjustStock.operation, summary="SKUs adjusted")
 
 
 @command(app, "show", data=True)

@@ -2,11 +2,9 @@
 
 from collections import Counter
 from collections.abc import Sequence
-from datetime import datetime
-from enum import StrEnum
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
@@ -19,11 +17,11 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.bulk_file_actions import MAX_MESSAGES
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, usage_errors
 from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
-from orderwright.entrypoints.cli.write_command_options import DryRun, Key, checked_id
+from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, checked_id
 
 if TYPE_CHECKING:
     from orderwright.application.stock.count_batches import CountedSku
@@ -31,12 +29,7 @@ if TYPE_CHECKING:
 _OPTIONS = {"confirm": " with --yes", "packed_included": " with --packed included or --packed excluded"}
 
 
-class Packed(StrEnum):
-    INCLUDED = "included"
-    EXCLUDED = "excluded"
-
-
-@command(app, "count")
+@command(app, "count", options=WRITE_OPTIONS)
 def count(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
@@ -60,12 +53,10 @@ def count(  # noqa: PLR0913 - one parameter per option
         typer.Option(metavar="TIME", help="when the units were counted, such as 2026-11-23T06:00 or 2h; default: now"),
     ] = None,
     packed: Annotated[
-        Packed | None,
+        Literal["included", "excluded"] | None,
         typer.Option(help="whether the count includes the units in packed parcels; required if any were recorded"),
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="also apply the changes that need confirmation")] = False,
-    key: Key = "",
-    dry_run: DryRun = False,
 ) -> int:
     """Set the stock on hand to a counted quantity, keeping the shipments and receipts since the count.
 
@@ -75,15 +66,16 @@ def count(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.stock.count_batches import CountRun
     from orderwright.application.stock.count_stock import CountStock
 
-    if key:
-        checked_id(key, "--key")
-    counted_at = None if at is None else _time(cli, at)
+    if cli.key:
+        checked_id(cli.key, "--key")
+    with usage_errors():
+        counted_at = None if at is None else parse_time_of_day(at, cli.settings.zone, field="--at")
     has_negative_stock = False
     if file is None:
         if location or add_reserved:
             raise Usage("--location and --add-reserved need --file")
         rows = [stock_input.single_row(warehouse, sku, quantity)]
-    elif key or dry_run or (at and not is_age(at)):
+    elif cli.key or cli.dry_run or (at and not is_age(at)):
         reserved = _reserved_units(cli, add_reserved) if add_reserved else None
         table = CountFile(path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved)
         rows, has_negative_stock = _read(cli, table, sku, quantity)
@@ -91,35 +83,24 @@ def count(  # noqa: PLR0913 - one parameter per option
         raise Usage(
             "--file needs --at with the date and time of the count, or an idempotency --key such as count-2026-11-23"
         )
-    included = None if packed is None else packed is Packed.INCLUDED
+    included = None if packed is None else packed == "included"
     # A preview of one SKU shows its effect even if the change needs confirmation.
-    create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (dry_run and not file))
+    create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (cli.dry_run and not file))
     counts = [create(row.warehouse, decode_id(row.sku), row.units) for row in rows]
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, rows, strict=True)
-        run = CountRun(runtime.handler(dry_run=dry_run), current_actor(), key)
+        run = CountRun(runtime.handler(dry_run=cli.dry_run), current_actor(), cli.key)
         with progress("SKUs compared") as show:
             run.review(counts, show)
         if (doubt := run.doubt()) and not yes:
-            _require_confirmation(cli, doubt, dry_run=dry_run)
+            if not cli.dry_run:
+                raise CommandRefused(f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes")
+            cli.echo(f"warning: {doubt}, so they need --yes")
         with progress("SKUs recorded") as show:
-            run.record(show, dry_run=dry_run)
-    _print_skus(cli, rows, run.skus, dry_run=dry_run)
-    code = _summarize(cli, run.skus, dry_run=dry_run)
+            run.record(show, dry_run=cli.dry_run)
+    _print_skus(cli, rows, run.skus)
+    code = _summarize(cli, run.skus)
     return PARTIAL if code == OK and has_negative_stock else code
-
-
-def _require_confirmation(cli: Cli, doubt: str, *, dry_run: bool) -> None:
-    if not dry_run:
-        raise CommandRefused(f"{doubt}, so nothing was changed; check them with --dry-run, then pass --yes")
-    cli.echo(f"warning: {doubt}, so they need --yes")
-
-
-def _time(cli: Cli, text: str) -> datetime:
-    try:
-        return parse_time_of_day(text, cli.settings.zone, field="--at")
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
 
 
 def _reserved_units(cli: Cli, shop: str) -> Counter[str]:
@@ -149,13 +130,13 @@ def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow
     return merged, bool(negative)
 
 
-def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]", *, dry_run: bool) -> None:
+def _print_skus(cli: Cli, rows: Sequence[StockRow], skus: "Sequence[CountedSku]") -> None:
     """Print every skipped SKU and every order that loses units. Only a dry run prints every other change."""
     others = 0
     for row, sku in zip(rows, skus, strict=True):
         is_notable = len(skus) == 1 or (not sku.is_repeat and (sku.difference or sku.has_warning))
-        if sku.refusal or sku.losing_orders or (is_notable and (dry_run or (others := others + 1) <= MAX_MESSAGES)):
-            prefix = f"{row.location}: " if row.location else "dry run: " if dry_run else ""
+        if sku.refusal or sku.losing_orders or (is_notable and (cli.dry_run or (others := others + 1) <= MAX_MESSAGES)):
+            prefix = f"{row.location}: " if row.location else "dry run: " if cli.dry_run else ""
             cli.echo(f"{prefix}{sku.command.sku} at {row.warehouse}: {_describe(sku)}")
     if others > MAX_MESSAGES:
         cli.echo(f"... and {others - MAX_MESSAGES} more changes not shown")
@@ -169,7 +150,7 @@ def _describe(sku: "CountedSku") -> str:
     return sku.notice + (f"; these orders lose units: {', '.join(sku.losing_orders)}" if sku.losing_orders else "")
 
 
-def _summarize(cli: Cli, skus: "Sequence[CountedSku]", *, dry_run: bool) -> int:
+def _summarize(cli: Cli, skus: "Sequence[CountedSku]") -> int:
     skipped, repeats = sum(bool(sku.refusal) for sku in skus), sum(sku.is_repeat for sku in skus)
     changes = [sku.difference for sku in skus if sku.difference and not (sku.refusal or sku.is_repeat)]
     if len(skus) > 1:
@@ -180,5 +161,5 @@ def _summarize(cli: Cli, skus: "Sequence[CountedSku]", *, dry_run: bool) -> int:
             "skipped": skipped,
         }
         details = "".join(f", {number} {name}" for name, number in others.items() if number)
-        cli.echo(f"{'dry run: ' if dry_run else ''}{len(changes)} of {len(skus)} SKUs changed ({units}){details}")
+        cli.echo(f"{'dry run: ' if cli.dry_run else ''}{len(changes)} of {len(skus)} SKUs changed ({units}){details}")
     return OK if not skipped else PARTIAL if skipped < len(skus) else REFUSED

@@ -10,7 +10,7 @@ from orderwright.application.stock_and_cancellation_csv import StockRow, StockTa
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
@@ -87,8 +87,6 @@ def check_warehouses(cli: Cli, runtime: "Runtime", rows: Sequence[StockRow], *, 
 def checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:
     from orderwright.application.commands.stock_command import check_warehouse
 
-    try:
+    with usage_errors():
         check_warehouse(warehouse, name)
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
     return warehouse

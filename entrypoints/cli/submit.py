@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Annotated, BinaryIO
 
 import typer
 
-from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.order_file_options import OrderFileOptions
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.submit_output import print_preview, print_report, submit_progress
 from orderwright.entrypoints.process_tuning import tune_gc
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
 PREVIEW_ORDERS = 5
-PARALLEL_MIN_BYTES = 1_000_000
+PARALLEL_MIN_BYTES = 1_000_000  # a smaller file does not benefit from parallel processing
 
 
 @command(app, "submit", data=True)
@@ -51,12 +51,7 @@ def submit(  # noqa: PLR0913 - one argument per option
     batch: Annotated[
         int, typer.Option(help="number of orders to store per database transaction", min=1, max=5000)
     ] = 500,
-    encoding: order_file_options.Encoding = None,
-    shop: order_file_options.FromShop = None,
-    mapping: order_file_options.MappingFile = None,
-    id_prefix: order_file_options.IdPrefix = "",
-    sku_from_name: order_file_options.SkuFromName = False,
-    include_unpaid: order_file_options.IncludeUnpaid = False,
+    options: OrderFileOptions,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="validate the file and preview the parsed orders, without submitting them")
     ] = False,
@@ -69,7 +64,6 @@ def submit(  # noqa: PLR0913 - one argument per option
     from orderwright.application.intake.submit_file import SubmitSettings
     from orderwright.application.intake.submit_report import exit_code
 
-    options = order_file_options.OrderFileOptions(shop, mapping, encoding, id_prefix, sku_from_name, include_unpaid)
     with _open_source(file) as source, ExitStack() as stack:
         tune_gc()
         path = Path(file) if file != "-" and _size(source) is not None else None
@@ -81,7 +75,9 @@ def submit(  # noqa: PLR0913 - one argument per option
             result = preview(export, keep=PREVIEW_ORDERS, rejects=rejects_file)
             print_preview(cli, result, rejects)
             return exit_code(result.report)
-        report = _submit(cli, source, export, SubmitSettings(batch=batch, rate=rate, encoding=encoding), rejects_file)
+        report = _submit(
+            cli, source, export, SubmitSettings(batch=batch, rate=rate, encoding=options.encoding), rejects_file
+        )
     print_report(cli, report, rejects, imported=export is not None)
     return exit_code(report)
 
@@ -93,7 +89,7 @@ def _submit(
     from orderwright.application.intake.submit_file import submit_lines
     from orderwright.entrypoints.bootstrap import processes
 
-    parallel = _is_large(source) and settings.rate is None
+    parallel = (_size(source) or 0) >= PARALLEL_MIN_BYTES and settings.rate is None
     with cli.runtime() as runtime, _process_pool(cli, settings, export) if parallel else nullcontext() as pool:
         intake = processes.intake(runtime, actor="cli")
         stop = threading.Event()
@@ -122,11 +118,6 @@ def _importer(runtime: "Runtime", intake: "Intake", export: "OrderFile", setting
     return Importer(
         file=export, intake=intake, handler=runtime.handler(), settings=settings, zone=runtime.settings.zone
     )
-
-
-def _is_large(source: "FileIO") -> bool:
-    """Return whether the file is large enough to benefit from parallel processing."""
-    return (_size(source) or 0) >= PARALLEL_MIN_BYTES
 
 
 def _process_pool(

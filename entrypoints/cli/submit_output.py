@@ -2,8 +2,8 @@
 
 import sys
 import time
-from collections.abc import Callable, Mapping
-from contextlib import nullcontext
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli
 
 if TYPE_CHECKING:
     from orderwright.application.imports.preview import Preview
-    from orderwright.application.intake.submit_report import RejectedLine, SubmitReport
+    from orderwright.application.intake.submit_report import SubmitReport
 
 REPORT_INTERVAL_S = 5.0
 PREVIEW_LINES = 10
@@ -55,7 +55,8 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
     from orderwright.application.submission import NOT_UTF8
 
     for line in report.first_refused:
-        cli.echo(_format_rejection(line))
+        order = f" ({line.order_id})" if line.order_id else ""
+        cli.echo(f"line {line.line}{order}: {line.reason}")
     for line in report.first_differing:
         cli.echo(
             f"line {line.line} ({line.order_id}): an order with this ID was already accepted with different "
@@ -120,48 +121,39 @@ def _describe(order: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def _format_rejection(line: "RejectedLine") -> str:
-    order = f" ({line.order_id})" if line.order_id else ""
-    return f"line {line.line}{order}: {line.reason}"
+def submit_progress(size: int | None) -> AbstractContextManager[ProgressCallback]:
+    return _progress_bar(size) if sys.stderr.isatty() else nullcontext(_progress_lines())
 
 
-def submit_progress(size: int | None) -> "nullcontext[ProgressCallback] | _BarProgress":
-    return _BarProgress(size) if sys.stderr.isatty() else nullcontext(_LineProgress().show)
+def _progress_lines() -> ProgressCallback:
+    """Print a progress line every few seconds."""
+    next_report_at = time.monotonic() + REPORT_INTERVAL_S
 
-
-class _LineProgress:
-    """Prints a progress line every few seconds."""
-
-    def __init__(self) -> None:
-        self._next_report_at = time.monotonic() + REPORT_INTERVAL_S
-
-    def show(self, report: "SubmitReport") -> None:
-        if time.monotonic() >= self._next_report_at:
-            self._next_report_at += REPORT_INTERVAL_S
+    def show(report: "SubmitReport") -> None:
+        nonlocal next_report_at
+        if time.monotonic() >= next_report_at:
+            next_report_at += REPORT_INTERVAL_S
             rejected = report.refused + report.differing
             Cli.echo(f"{report.accepted} accepted, {report.already_known} duplicates, {rejected} rejected")
 
+    return show
 
-class _BarProgress:
-    """A terminal progress bar. Log lines appear above it."""
 
-    def __init__(self, size: int | None) -> None:
-        from rich.console import Console
-        from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+@contextmanager
+def _progress_bar(size: int | None) -> Iterator[ProgressCallback]:
+    """Show a terminal progress bar. Log lines appear above it."""
+    from rich.console import Console
+    from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
-        columns = (BarColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
-        self._bar = Progress(*columns, console=Console(stderr=True, markup=False), transient=True)
-        self._task = self._bar.add_task("reading", total=size)
-        self._started_at = time.monotonic()
+    columns = (BarColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
+    bar = Progress(*columns, console=Console(stderr=True, markup=False), transient=True)
+    task = bar.add_task("reading", total=size)
+    started_at = time.monotonic()
 
-    def __enter__(self) -> ProgressCallback:
-        self._bar.start()
-        return self._show
-
-    def __exit__(self, *_: object) -> None:
-        self._bar.stop()
-
-    def _show(self, report: "SubmitReport") -> None:
-        rate = (report.accepted + report.already_known) / max(0.001, time.monotonic() - self._started_at)
+    def show(report: "SubmitReport") -> None:
+        rate = (report.accepted + report.already_known) / max(0.001, time.monotonic() - started_at)
         text = f"{report.accepted:,} accepted  {report.refused + report.differing:,} rejected  {rate:,.0f}/s"
-        self._bar.update(self._task, completed=report.bytes_read, description=text)
+        bar.update(task, completed=report.bytes_read, description=text)
+
+    with bar:
+        yield show

@@ -6,9 +6,8 @@ from typing import Annotated
 import typer
 
 from orderwright.application.time_input import parse_time
-from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import usage_errors
 
 AsOfOption = Annotated[
     str | None,
@@ -23,17 +22,13 @@ AsOfOption = Annotated[
 
 def parse_time_option(cli: Cli, text: str, option: str, *, end_of_day: bool = False) -> datetime:
     """Parse a date, time or age. Raises `Usage`, naming the option."""
-    try:
+    with usage_errors():
         return parse_time(text, cli.settings.zone, end_of_day=end_of_day, field=option)
-    except CommandRefused as error:
-        raise Usage(str(error)) from None
 
 
 def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
     """Parse `--as-of` into an event position or a time. Raises `Usage`."""
     from orderwright.application.queries.point_in_time import parse_as_of
 
-    try:
+    with usage_errors():
         return parse_as_of(text, cli.settings.zone, field="--as-of")
-    except CommandRefused as error:
-        raise Usage(str(error)) from None

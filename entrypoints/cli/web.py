@@ -2,12 +2,14 @@
 
 import os
 import secrets
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 from urllib.parse import urljoin
 
 import typer
 
+from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, BackgroundProcess, WithParent, serve
@@ -67,12 +69,12 @@ def web(  # noqa: PLR0913 - one parameter per option
     if not requested or requested.keys() - available.keys():
         raise Usage(f"--serve {listed!r}: expected a comma-separated list of {', '.join(available)}")
     names = [available[name] for name in requested]
-    address = (
-        Address(host=host, port=port, descriptor=child[1])
-        if child
-        else Address(host=host, port=port, port_file=port_file)
-    )
-    key = os.environ[STARTUP_KEY_VARIABLE] if child else secrets.token_urlsafe(16)
+    if child:
+        address = Address(host=host, port=port, descriptor=child[1])
+        key = os.environ[STARTUP_KEY_VARIABLE]
+    else:
+        address = Address(host=host, port=port, port_file=port_file)
+        key = secrets.token_urlsafe(16)
 
     def create_process(runtime: "Runtime", heartbeat: "HeartbeatPort") -> BackgroundProcess:
         process = build_web_process(runtime, names, address, heartbeat=heartbeat, startup_key=key)
@@ -90,8 +92,6 @@ def web(  # noqa: PLR0913 - one parameter per option
 
 def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: str, in_dev: bool) -> None:
     """Print where the named applications are served, and warn if other machines can reach them without TLS."""
-    from orderwright.application.loopback import is_loopback
-
     if "customer" in names:
         cli.echo(f"customer's page: port {process.port}; links start with {cli.settings.customer_url}")
     has_api = "api" in names
@@ -110,8 +110,6 @@ def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: 
 
 def has_web_extra() -> bool:
     """Return whether the `web` extra is installed."""
-    from importlib.util import find_spec
-
     return all(map(find_spec, ("waitress", "werkzeug", "argon2")))
 
 

@@ -14,10 +14,12 @@ from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.result_sentences import applied_sentence
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.command import OrderCommand
+    from orderwright.application.commands.command import Command, OrderCommand
     from orderwright.application.commands.result import CommandResult
     from orderwright.application.commands.stock_command import StockCommand
+    from orderwright.entrypoints.bootstrap import Runtime
 
+OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
 Key = Annotated[
     str,
@@ -30,6 +32,9 @@ Key = Annotated[
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
+Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
+DRY_RUN_OPTION = {"dry_run": DryRun}
+WRITE_OPTIONS = {"key": Key, "dry_run": DryRun}
 
 
 def checked_id(text: str, name: str = "ORDER") -> str:
@@ -56,22 +61,34 @@ def read_input(path: Path | None) -> bytes:
     return sys.stdin.buffer.read() if str(path) == "-" else Path(str(path)).read_bytes()
 
 
-def execute(cli: Cli, command: "OrderCommand", *, key: str, dry_run: bool) -> int:
+def confirm(effect: str, *, answer: str, prompt: str) -> None:
+    """Raise `Usage` unless the user types `answer` in a terminal. `prompt` describes that answer."""
+    if not sys.stdin.isatty():
+        raise Usage(f"this would {effect}; pass --yes to confirm, or --dry-run to preview")
+    if typer.prompt(f"this will {effect}; type {prompt} to continue", err=True) != answer:
+        raise Usage("the confirmation did not match; nothing was changed")
+
+
+def execute(cli: Cli, command: "OrderCommand") -> int:
     """Run a command, print its result and return the exit code."""
     with cli.runtime() as runtime:
-        result = runtime.handler(dry_run=dry_run).execute(command, actor=current_actor(), key=key, dry_run=dry_run)
-    return report(cli, command, result, dry_run=dry_run)
+        result = apply(cli, runtime, command)
+    return report(cli, command, result)
 
 
-def report(
-    cli: Cli, command: "OrderCommand | StockCommand", result: "CommandResult", *, dry_run: bool, duplicate: str = ""
-) -> int:
+def apply(cli: Cli, runtime: "Runtime", command: "Command") -> "CommandResult":
+    """Run a command as the current user, with the values of --key and --dry-run."""
+    handler = runtime.handler(dry_run=cli.dry_run)
+    return handler.execute(command, actor=current_actor(), key=cli.key, dry_run=cli.dry_run)
+
+
+def report(cli: Cli, command: "OrderCommand | StockCommand", result: "CommandResult", *, duplicate: str = "") -> int:
     """Print a result and return the exit code."""
     from orderwright.application.commands.command import OrderCommand
 
     subject = command.order_id if isinstance(command, OrderCommand) else f"{command.sku} at {command.warehouse}"
-    text = describe(command.operation, result, dry_run=dry_run, duplicate=duplicate)
-    cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {text}")
+    text = describe(command.operation, result, dry_run=cli.dry_run, duplicate=duplicate)
+    cli.echo(f"{'dry run: ' if cli.dry_run else ''}{subject}: {text}")
     return REFUSED if result.status == "too_late" else OK
 
 

@@ -20,7 +20,7 @@ from orderwright.application.submission import OrderSubmission, parse_order
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable, UndecodableMessage
 
 if TYPE_CHECKING:
-    from orderwright.entrypoints import bootstrap
+    from orderwright.entrypoints.bootstrap import Runtime
 
 BROKER_SCHEMES = ("amqp", "amqps", "pgmq")
 
@@ -41,7 +41,6 @@ class Acceptor(Protocol):
 
 def open_transport(url: str | None = None) -> Transport:
     """Open the transport for a database or broker URL. Defaults to the database in the settings."""
-    from orderwright.entrypoints import bootstrap
     from orderwright.entrypoints.client.runtime_factory import open_runtime
 
     is_broker = url is not None and urlsplit(url).scheme in BROKER_SCHEMES
@@ -49,13 +48,15 @@ def open_transport(url: str | None = None) -> Transport:
     try:
         if is_broker:
             return _open_broker_transport(runtime)
-        return DatabaseTransport(bootstrap.processes.intake(runtime, actor="producer"), runtime.close)
+        from orderwright.entrypoints.bootstrap import processes
+
+        return DatabaseTransport(processes.intake(runtime, actor="producer"), runtime.close)
     except BaseException:
         runtime.close()
         raise
 
 
-def _open_broker_transport(runtime: "bootstrap.Runtime") -> Transport:
+def _open_broker_transport(runtime: "Runtime") -> Transport:
     broker = runtime.messaging.broker()
     reply_to = f"{messaging.TEMPORARY_REPLY_PREFIX}{uuid4().hex[:24]}"
     publisher = broker.publisher()

@@ -17,8 +17,9 @@ import orjson
 
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
 from orderwright.application.projections.order_stages import FINAL_STAGES
+from orderwright.application.settings.startup_settings import load
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
-from orderwright.entrypoints.bootstrap import Runtime, processes, settings_of
+from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
@@ -78,7 +79,8 @@ class DemoRun:
     def execute(self) -> summary.Summary:
         """Run the demo and return its summary. Raises `Interrupted` if the user stops it."""
         (self._directory / "orderwright.toml").write_text(scenario.settings_file(str(self._directory.resolve())))
-        runtime = self._resources.enter_context(Runtime(settings_of(self._directory / "orderwright.toml")))
+        settings, _ = load(environment={}, file=self._directory / "orderwright.toml")
+        runtime = self._resources.enter_context(Runtime(settings))
         self._supervisor = Supervisor(
             _environment(self._directory),
             logs=self._directory / "logs",
