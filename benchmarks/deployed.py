@@ -26,6 +26,7 @@ from benchmarks.flow import LABEL_BYTES
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of, pss_mb
 from orderwright.entrypoints.demo import northwind
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.kit.demand import demand
 from tests.kit.faults.signals import children_of
 from tests.kit.servers.simulator import Simulator
 
@@ -209,5 +210,5 @@ def _write_input_files(directory: Path, count: int) -> None:
     originals = islice(cycle(northwind.submissions()), count)
     orders = [{**order, "order_id": f"B{number:07d}"} for number, order in enumerate(originals)]
     (directory / "orders.jsonl").write_bytes(b"".join(orjson.dumps(order) + b"\n" for order in orders))
-    stock = "".join(f"MAIN,{sku},{2 * units}\n" for sku, units in northwind.demand(orders).items())
+    stock = "".join(f"MAIN,{sku},{2 * units}\n" for sku, units in demand(orders).items())
     (directory / "stock.csv").write_text(f"warehouse,sku,quantity\n{stock}", encoding="utf-8")

@@ -22,6 +22,7 @@ from PIL import Image
 from selenium.webdriver.common.by import By
 
 from orderwright.entrypoints.demo import northwind
+from tests.kit.demand import demand
 from tests.kit.program import ProcessResult, Program
 from tests.kit.servers.chromium import chromium, find_chromium
 from tests.kit.servers.simulator import Simulator
@@ -106,7 +107,7 @@ def installation(directory: Path) -> Iterator[tuple[Program, str]]:
 
 def prepare_orders(program: Program) -> None:
     """Submit the orders, ship half of them, and add a backorder, a hold, a lost parcel and three returns."""
-    rows = [f"{sku},{units + 20}\n" for sku, units in northwind.demand(ORDERS).items() if sku != SOLD_OUT]
+    rows = [f"{sku},{units + 20}\n" for sku, units in demand(ORDERS).items() if sku != SOLD_OUT]
     (program.folder / "goods.csv").write_text("".join(["sku,quantity\n", *rows]), encoding="utf-8")
     run(program, "stock receive MAIN --file goods.csv --delivery PO-6")
     next_week = datetime.now(UTC).date() + timedelta(days=7)

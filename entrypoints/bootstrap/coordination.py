@@ -4,7 +4,7 @@ A lease is a distributed lock that expires. A live setting is a setting that can
 both use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
 from datetime import datetime, timedelta
 from functools import partial
@@ -174,6 +174,10 @@ class LiveSettings:
     def editor(self) -> SettingsEditor:
         """Return the editor that operators use to change settings."""
         return SettingsEditor(self.store(), partial(validate_overrides, self._settings))
+
+    def subscribe(self) -> Callable[[int, float], Revision | None]:
+        """Return a function of (version, timeout in seconds) that waits for a newer revision."""
+        return self.store().wait
 
     def restore(self, *, who: str, why: str) -> Revision:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""

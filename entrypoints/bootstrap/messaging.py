@@ -41,12 +41,10 @@ class Messaging:
             key=self._settings.broker_key,
             message_keys=self._settings.message_keys_file,
         )
-        return connect(replace(settings, dsn=self._queue_dsn()) if settings.needs_dsn else settings)
-
-    def _queue_dsn(self) -> str:
-        """Return a DSN that bypasses the pooler if possible, so that consumers can LISTEN instead of polling."""
-        self._storage.migrated_dsn()
-        return self._storage.direct_dsn()
+        if settings.needs_dsn:  # bypass the pooler if possible, so that consumers can LISTEN instead of polling
+            self._storage.migrated_dsn()
+            settings = replace(settings, dsn=self._storage.direct_dsn())
+        return connect(settings)
 
     def broker_with_queues(self) -> "Broker":
         """Return the broker after declaring its queues.

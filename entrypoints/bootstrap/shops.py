@@ -109,15 +109,13 @@ def webhook_sources(runtime: Runtime) -> Iterator[tuple[str, WebhookSource]]:
     for name, shop in runtime.settings.shops.items():
         platform = PLATFORMS[shop.platform]
         if platform.webhook_secrets(shop):
-            yield (
-                name,
-                WebhookSource(
-                    signature_header=platform.signature_header,
-                    secrets=partial(platform.webhook_secrets, shop),
-                    verify=platform.verify,
-                    parse=partial(_parse_webhook, name, platform),
-                ),
+            source = WebhookSource(
+                signature_header=platform.signature_header,
+                secrets=partial(platform.webhook_secrets, shop),
+                verify=platform.verify,
+                parse=partial(_parse_webhook, name, platform),
             )
+            yield name, source
 
 
 def _parse_webhook(name: str, platform: Platform, body: bytes) -> WebhookEvent | None:

@@ -33,17 +33,11 @@ def alerts(
 
     With --once, exits with code 1 if anything needs attention.
     """
-    if once:
-        return _print_summary(cli)
-    from orderwright.entrypoints.bootstrap.doctor import alert_worker
-
-    return serve(cli, "watch", alert_worker, with_parent=with_parent)
-
-
-def _print_summary(cli: Cli) -> int:
-    from orderwright.entrypoints.bootstrap.doctor import health_scanner
+    from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
     from orderwright.workers.alerts.email_rendering import render_daily_summary
 
+    if not once:
+        return serve(cli, "watch", alert_worker, with_parent=with_parent)
     with cli.runtime() as runtime:
         summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())
     typer.echo(summary)

@@ -50,9 +50,7 @@ def list_breakers(cli: Cli) -> None:
     """List each circuit breaker with its state, its last change and the number of waiting jobs."""
     with cli.runtime() as runtime:
         breakers = runtime.breakers.control().view()
-    cli.rows(
-        [_table_row(breaker) if cli.output_format == "table" else asdict(breaker) for breaker in breakers], LIST_COLUMNS
-    )
+    cli.rows(map(_table_row if cli.output_format == "table" else asdict, breakers), LIST_COLUMNS)
 
 
 @command(app, "history", data=True)
@@ -103,9 +101,8 @@ def _force(cli: Cli, name: str, state: "State | None", reason: str, period: str 
     elif state is None:
         cli.echo(f"{name}: back in automatic mode, now {_state_label(changes[-1].after)}")
     else:
-        cli.echo(
-            f"{name}: forced {_state_label(state)} {f'for {period}' if period else f'until `breakers auto {name}`'}"
-        )
+        end = f"for {period}" if period else f"until `breakers auto {name}`"
+        cli.echo(f"{name}: forced {_state_label(state)} {end}")
 
 
 def _parse_duration(text: str) -> timedelta:

@@ -58,7 +58,7 @@ def demo(  # noqa: PLR0913 - one argument per option
         )
     from orderwright.entrypoints.demo.custom_orders_demo import OrderFileDemo
     from orderwright.entrypoints.demo.data_directory import fresh_demo_directory
-    from orderwright.entrypoints.demo.progress import create_display
+    from orderwright.entrypoints.demo.progress import Display, LiveDisplay
     from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
     if orders and payment_service == "stripe":
@@ -72,12 +72,12 @@ def demo(  # noqa: PLR0913 - one argument per option
     user_orders = _read_orders(cli, orders, file_options) if orders else []
     directory = Path(cli.flags.get("data_dir", DEFAULT_DATA_DIR))
     options = Options(workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service == "stripe")
-    with stopping() as stopper, fresh_demo_directory(directory), create_display(sys.stderr.isatty()) as display:
-        run = (
-            OrderFileDemo(directory, options, display, stopper, user_orders)
-            if user_orders
-            else DemoRun(directory, options, display, stopper)
-        )
+    display = LiveDisplay() if sys.stderr.isatty() else Display()
+    with stopping() as stopper, fresh_demo_directory(directory), display:
+        if user_orders:
+            run: DemoRun = OrderFileDemo(directory, options, display, stopper, user_orders)
+        else:
+            run = DemoRun(directory, options, display, stopper)
         try:
             summary = run.execute()
         except Interrupted:

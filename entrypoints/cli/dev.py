@@ -24,12 +24,12 @@ from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.run import CUSTOMER_PORT, DASHBOARD_PORT
 from orderwright.entrypoints.cli.signals import Stopper, stopping
 from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
+from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
 
 if TYPE_CHECKING:
     from orderwright.application.customer_page.links import CustomerLinks
     from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
-    from orderwright.entrypoints.supervisor import Supervisor
 
 START_TIMEOUT_S = 60.0
 REPORT_INTERVAL_S = 5.0
@@ -91,10 +91,12 @@ def dev(  # noqa: PLR0913 - one parameter per option
     """
     from orderwright.entrypoints.bootstrap.process_config import check_business_rules
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory
-    from orderwright.entrypoints.supervisor import Supervisor, children
 
     check_business_rules(cli.settings)
-    _check_port(port)
+    if port is not None:
+        require_web_extra()
+    if port and free_port(port) != port:
+        raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         runtime.gateway.refuse_harmful_simulation()
         omitted = _omitted_roles(cli, runtime, sync_shops=sync_shops)
@@ -137,15 +139,6 @@ def _confirm_real_shipping(cli: Cli, runtime: "Runtime") -> bool:
     return not doubtful
 
 
-def _check_port(port: int | None) -> None:
-    from orderwright.entrypoints.supervisor import free_port
-
-    if port is not None:
-        require_web_extra()
-    if port and free_port(port) != port:
-        raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
-
-
 def _omitted_roles(cli: Cli, runtime: "Runtime", *, sync_shops: bool) -> list[str]:
     """Return the roles that `orderwright run` must not start. A missing mail server must not stop the other roles."""
     omitted = [] if has_web_extra() else ["web"]
@@ -162,8 +155,6 @@ def _omitted_roles(cli: Cli, runtime: "Runtime", *, sync_shops: bool) -> list[st
 
 def _run_arguments(port: int | None, customer_port: int, omitted: Sequence[str]) -> list[str]:
     """Pick the default port on each start, because another process may take it before the server binds."""
-    from orderwright.entrypoints.supervisor import free_port
-
     if port is None:
         port = 0 if customer_port == DASHBOARD_PORT else free_port(DASHBOARD_PORT)
     return ["run", f"--port={port}", f"--customer-port={customer_port}", *(f"--without={role}" for role in omitted)]
@@ -173,7 +164,6 @@ def _configure_customer_page(settings: "Settings", environment: dict[str, str]) 
     """Choose the page's port, and configure its links in `environment`. The links stay valid across restarts."""
     from orderwright.application.customer_page.links import CustomerLinks
     from orderwright.entrypoints.demo import data_directory
-    from orderwright.entrypoints.supervisor import free_port
 
     if settings.customer_url:
         url = urlsplit(settings.customer_url)
@@ -189,10 +179,8 @@ def _configure_customer_page(settings: "Settings", environment: dict[str, str]) 
     return port, CustomerLinks.from_settings(settings)
 
 
-def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behaviour: list[str]) -> str:
+def _start_simulator(cli: Cli, supervisor: Supervisor, stopper: Stopper, behaviour: list[str]) -> str:
     """Start the simulator and return its URL once it is listening."""
-    from orderwright.entrypoints.supervisor import Child, free_port
-
     port_file = cli.settings.data_dir / "simulator.port"
     arguments = ["simulator", "--port-file", str(port_file), "--port", str(free_port()), *behaviour]
     supervisor.start(Child(name="simulator", arguments=arguments, stage=1))

@@ -214,10 +214,10 @@ def watch(
     """Print the current settings version and each later change, until Ctrl-C."""
     with cli.runtime() as runtime:
         editor = runtime.live_settings.editor()
-        store = runtime.live_settings.store()
+        next_revision = runtime.live_settings.subscribe()
         last_version = max(0, editor.current().version - 1)
         while until is None or last_version < until:
-            revision = store.wait(last_version, 5.0)
+            revision = next_revision(last_version, 5.0)
             if revision is None:
                 continue
             entries = editor.history(revision.version - last_version, revision.version + 1)

@@ -70,10 +70,6 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
     for message, (count, order_ids) in report.warnings.items():
         others = f" and {count - len(order_ids)} more" if count > len(order_ids) else ""
         cli.echo(f"{', '.join(order_ids)}{others}: {message}")
-    _print_stop_reason(cli, report)
-
-
-def _print_stop_reason(cli: Cli, report: "SubmitReport") -> None:
     if report.unknown:
         cli.echo(
             f"{report.unknown} orders were sent but not confirmed, so they may not have been stored; submit the file "

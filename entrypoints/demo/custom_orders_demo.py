@@ -18,7 +18,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.demo import scenario
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
-from orderwright.entrypoints.demo.run import POLL_INTERVAL_S, DemoRun, Interrupted, Options, StopSignal, is_idle
+from orderwright.entrypoints.demo.run import POLL_INTERVAL_S, DemoRun, Options, StopSignal, is_idle
 from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 
 MAX_ORDERS = 2_000
@@ -56,8 +56,7 @@ class OrderFileDemo(DemoRun):
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
         while (seconds := time.monotonic() - started_at) < self._options.timeout_s and self._failure is None:
-            if self._stop.wait(POLL_INTERVAL_S):
-                raise Interrupted("the demo was stopped")
+            self._pause(POLL_INTERVAL_S)
             with suppress(StoreUnavailable):
                 stages = runtime.queries.orders.counts()
                 ended, count = sum(stages.get(stage, 0) for stage in FINAL_STAGES), len(self._supervisor.pids()) + 1

@@ -5,9 +5,7 @@ dollars. It applies each order line's discount, then rounds the line total half 
 `data/northwind/NOTICE.md` for the license of the data.
 """
 
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
 from decimal import ROUND_HALF_UP, Decimal
 from importlib.resources import files
 from typing import Any
@@ -41,38 +39,14 @@ _COUNTRIES = {
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class StockReceipt:
-    """The initial stock of one SKU."""
-
-    sku: str
-    name: str
-    units: int
-
-
-def order_lines() -> Iterator[bytes]:
-    """Yield the 830 orders as JSON documents."""
-    return (orjson.dumps(order) for order in submissions())
-
-
 def submissions() -> Iterator[dict[str, Any]]:
     """Yield the 830 orders as dictionaries."""
     return map(_submission, _records("orders.jsonl"))
 
 
-def stock_receipts() -> Iterator[StockReceipt]:
-    """Yield the recorded stock of the 77 products, which is far less than the orders need."""
-    for product in _records("products.jsonl"):
-        yield StockReceipt(sku=_sku(product["product_id"]), name=product["name"], units=product["units_in_stock"])
-
-
-def demand(orders: Iterable[Mapping[str, Any]]) -> Counter[str]:
-    """Return the total ordered quantity per SKU."""
-    units: Counter[str] = Counter()
-    for order in orders:
-        for line in order["lines"]:
-            units[line["sku"]] += line["quantity"]
-    return units
+def skus() -> Iterator[str]:
+    """Yield the SKUs of the 77 products."""
+    return (_sku(product["product_id"]) for product in _records("products.jsonl"))
 
 
 def _records(name: str) -> Iterator[Any]:

@@ -3,9 +3,8 @@
 import sys
 import time
 from collections.abc import Mapping
-from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Protocol, Self
+from typing import TYPE_CHECKING, Self
 
 if TYPE_CHECKING:
     from rich.console import RenderableType
@@ -33,19 +32,10 @@ class ProgressSnapshot:
         return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} finished ({rate:.0f}/s)  {money}{stages}"
 
 
-class Display(AbstractContextManager["Display"], Protocol):
-    """A display for the demo's messages and progress."""
+class Display:
+    """Writes the demo's messages and progress lines to standard error."""
 
-    def echo(self, message: str) -> None: ...
-
-    def update(self, snapshot: ProgressSnapshot) -> None: ...
-
-
-class PlainDisplay:
-    """Writes progress lines to standard error."""
-
-    def __init__(self) -> None:
-        self._next_report_at = 0.0
+    _next_report_at = 0.0
 
     def __enter__(self) -> Self:
         return self
@@ -63,7 +53,7 @@ class PlainDisplay:
             self.echo(snapshot.line())
 
 
-class LiveDisplay:
+class LiveDisplay(Display):
     """Redraws a progress chart in place, with messages above it."""
 
     def __init__(self) -> None:
@@ -85,11 +75,6 @@ class LiveDisplay:
 
     def update(self, snapshot: ProgressSnapshot) -> None:
         self._live.update(_render(snapshot))
-
-
-def create_display(terminal: bool) -> Display:  # noqa: FBT001 - the only argument
-    """Return a live display for a terminal, otherwise a plain one."""
-    return LiveDisplay() if terminal else PlainDisplay()
 
 
 def _render(snapshot: ProgressSnapshot) -> "RenderableType":

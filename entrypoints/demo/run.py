@@ -5,7 +5,6 @@ import os
 import threading
 import time
 from collections import Counter
-from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,8 +33,6 @@ TIMEOUT_S = 10.0
 
 class StopSignal(Protocol):
     """A shutdown request flag."""
-
-    def is_set(self) -> bool: ...
 
     def wait(self, timeout_s: float) -> bool: ...
 
@@ -114,7 +111,11 @@ class DemoRun:
         self._supervisor.start(Child(name="simulator", arguments=[*arguments, "--behaviour", self.behaviour], stage=1))
         self._display.echo("starting PostgreSQL, the simulator and the workers ...")
         runtime.maintenance.require_schema()
-        self._wait_until(port_file.exists, "the simulator did not start")
+        deadline = time.monotonic() + START_TIMEOUT_S
+        while not port_file.exists():
+            self._pause(0.05)
+            if time.monotonic() > deadline:
+                raise Unavailable(f"the simulator did not start; see {self._directory / 'logs'}")
         self.url = f"http://127.0.0.1:{port_file.read_text().strip()}"
         self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
         if self._checkout:
@@ -156,8 +157,7 @@ class DemoRun:
         """Simulate user actions until all orders have finished, refunds are paid and the pipeline is idle."""
         deadline, after_sales_done = started_at + self._options.timeout_s, False
         while time.monotonic() < deadline and self._failure is None:
-            if self._stop.wait(POLL_INTERVAL_S):
-                raise Interrupted("the demo was stopped")
+            self._pause(POLL_INTERVAL_S)
             with suppress(StoreUnavailable):
                 snapshot = self._snapshot(runtime, users, started_at)
                 self._display.update(snapshot)
@@ -170,6 +170,10 @@ class DemoRun:
                         return
                     users.handle_after_sales(order["order_id"] for order in self._orders)
                     after_sales_done = True
+
+    def _pause(self, duration_s: float) -> None:
+        if self._stop.wait(duration_s):
+            raise Interrupted("the demo was stopped")
 
     def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> ProgressSnapshot:
         stages = runtime.queries.orders.counts()
@@ -205,14 +209,6 @@ class DemoRun:
             seconds=seconds,
         )
 
-    def _wait_until(self, condition: Callable[[], bool], timeout_message: str) -> None:
-        deadline = time.monotonic() + START_TIMEOUT_S
-        while not condition():
-            if self._stop.wait(0.05):
-                raise Interrupted("the demo was stopped")
-            if time.monotonic() > deadline:
-                raise Unavailable(f"{timeout_message}; see {self._directory / 'logs'}")
-
 
 def is_idle(runtime: Runtime) -> bool:
     """Return whether no jobs are pending and all read models have caught up."""
@@ -225,7 +221,7 @@ def is_idle(runtime: Runtime) -> bool:
 def _environment(directory: Path) -> dict[str, str]:
     """Return the child environment without the user's settings, so that the demo cannot reach a real database."""
     excluded = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
-    inherited: Mapping[str, Any] = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
     return {**inherited, "ORDERWRIGHT_CONFIG": str((directory / "orderwright.toml").resolve())}
 
 

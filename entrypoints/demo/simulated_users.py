@@ -20,8 +20,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.demo import scenario
-from orderwright.entrypoints.demo.northwind import stock_receipts
+from orderwright.entrypoints.demo import northwind, scenario
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -139,7 +138,7 @@ class SimulatedUsers:
 
 def _edit_command(order: Mapping[str, Any], action: str) -> EditOrder:
     line = order["lines"][0]
-    sku = next(receipt.sku for receipt in stock_receipts() if receipt.sku != line["sku"])
+    sku = next(other for other in northwind.skus() if other != line["sku"])
     if action == "edited to a higher total":
         extra = NewLine(sku=sku, quantity=1, amount=1800)
         return EditOrder(order["order_id"], add=[extra], payment=order["payment"]["token"], notify=True)

@@ -170,11 +170,9 @@ class WebProcess:
             max_body_bytes=max((mount.max_body_bytes for mount in mounts), default=MAX_BODY_BYTES),
             batched_paths=[path for mount in mounts for path in mount.batched_paths],
         )
-        self.port, self.share_socket, self.stopping = (
-            self._server.port,
-            self._server.share_socket,
-            self._server.stopping,
-        )
+        self.port = self._server.port
+        self.share_socket = self._server.share_socket
+        self.stopping = self._server.stopping
         self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"
         self._startup_paths = [mount.startup_path for mount in mounts if mount.startup_path is not None]
 

@@ -1,16 +1,13 @@
 """The dashboard's view of the runtime, which creates each service on first use and then reuses it."""
 
-from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
-from orderwright.domain.process.core.attention_item import Kind
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.settings.editor import SettingsEditor
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
     from orderwright.entrypoints.bootstrap import Runtime, WebUsers
 
@@ -20,7 +17,7 @@ class DashboardServices:
 
     def __init__(self, runtime: "Runtime") -> None:
         self.runtime = runtime
-        self.attention_counts = TtlCache(SHORT_TTL_S, self._count_attention_items)
+        self.attention_counts = TtlCache(SHORT_TTL_S, lambda: runtime.queries.attention.counts())  # noqa: PLW0108 - connects on first use
         self.shops = TtlCache(SHORT_TTL_S, runtime.queries.shops)
         self.recent_accesses = TtlCache(3_600, set[tuple[str, str]])
 
@@ -40,19 +37,6 @@ class DashboardServices:
         return self.runtime.dead_letter_manager()
 
     @property
-    def settings(self) -> "SettingsEditor":
-        """The editor for live settings."""
-        return self.runtime.live_settings.editor()
-
-    @property
     def print_batches(self) -> "PrintBatchBuilder":
         """Builds files of labels and packing slips."""
         return self.runtime.queries.print_batches(self.users.log_data_access)
-
-    @property
-    def tracking_url(self) -> Callable[[str, str], str]:
-        """Maps a carrier and a tracking number to a URL, or to "" if none is known."""
-        return self.runtime.queries.tracking_url()
-
-    def _count_attention_items(self) -> Mapping[Kind, int]:
-        return self.runtime.queries.attention.counts()

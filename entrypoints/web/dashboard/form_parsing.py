@@ -1,7 +1,6 @@
 """Parse and validate dashboard form fields. An invalid value raises an error that names the field and the problem."""
 
 import re
-from collections.abc import Iterator
 from contextlib import suppress
 from enum import StrEnum
 from typing import TypeVar
@@ -83,16 +82,14 @@ def idempotency_key(request: Request) -> str:
 
 def lines(request: Request, prefix: str = "line") -> list[tuple[int, int]]:
     """Return (line number, quantity) for each field `PREFIX-NUMBER` with a quantity above 0."""
-    return list(_lines(request, prefix))
-
-
-def _lines(request: Request, prefix: str) -> Iterator[tuple[int, int]]:
+    selected = []
     for name, text in request.form.items():
         if (line := re.fullmatch(prefix + "-([0-9]{1,6})", name)) and (text := text.strip()):
             if not _UNITS.fullmatch(text):
                 raise CommandRefused("must be a whole number of units, without thousands separators", field=name)
             if int(text):
-                yield int(line[1]), int(text)
+                selected.append((int(line[1]), int(text)))
+    return selected
 
 
 def page_position(request: Request) -> int | None:

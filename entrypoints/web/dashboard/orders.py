@@ -123,7 +123,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "breakdown": _edited_breakdown(order),
         "total": current_total(view),
         "payments": list(payment_records(order)),
-        "tracking_url": context.services.tracking_url,
+        "tracking_url": queries.tracking_url(),
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
         "story": tell_story(named, history, context.services.runtime.settings.zone, timeout),

@@ -61,18 +61,10 @@ def show(context: RequestContext) -> Page:
     """Show the overview. Browsers poll this page, so it must run only a few queries."""
     overview = context.services.runtime.queries.pipeline.overview(minutes=MINUTES)
     data = {
+        "overview": overview,
         "charts": _charts(overview.rates, overview.now),
         "attention": context.services.attention_counts(),
-        "counts": overview.counts,
-        "steps": overview.steps,
-        "oldest_due_s": overview.oldest_due_s,
-        "behind_s": overview.behind_s,
-        "dead_letters": overview.dead_letters,
-        "breakers": overview.breakers,
         "shops": context.services.shops(),
-        "stalled": overview.stall.why if overview.stall else "",
-        "bottleneck": overview.bottleneck,
-        "now": overview.now,
     }
     return Page("pipeline.html", data)
 

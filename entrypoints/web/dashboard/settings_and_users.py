@@ -22,7 +22,8 @@ MAX_LOG_ENTRIES = 200
 
 def settings(context: RequestContext) -> Page:
     """Show the live settings with their last change, and the lag of each read model."""
-    runtime, editor = context.services.runtime, context.services.settings
+    runtime = context.services.runtime
+    editor = runtime.live_settings.editor()
     revision = editor.current()
     values, origins = runtime.live_settings.effective(revision).live_values(), editor.origins(revision)
     rows: list[dict[str, Any]] = [
@@ -37,13 +38,14 @@ def setting_form(context: RequestContext) -> Page:
     name, descriptions = context.request.form.get("name") or context.query_param("name") or "", setting_descriptions()
     if name not in descriptions:
         raise CommandRefused("the setting name is missing or unknown; select a setting from the list")
-    values = context.services.runtime.live_settings.effective(context.services.settings.current()).live_values()
+    live = context.services.runtime.live_settings
+    values = live.effective(live.editor().current()).live_values()
     return Page("forms/setting.html", {"name": name, "description": descriptions[name], "value": values[name]})
 
 
 def change_setting(context: RequestContext) -> ViewResult:
     """Override a live setting. An empty value removes the override."""
-    editor, reason = context.services.settings, required_reason(context.request)
+    editor, reason = context.services.runtime.live_settings.editor(), required_reason(context.request)
     name, text = (context.request.form.get(field, "").strip() for field in ("name", "value"))
 
     def edit(values: Values) -> Values:

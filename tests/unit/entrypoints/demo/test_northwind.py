@@ -7,10 +7,11 @@ import orjson
 
 from orderwright.application.submission import parse_order
 from orderwright.entrypoints.demo import northwind, scenario
+from tests.kit.demand import demand
 
 
 def test_every_recorded_order_passes_the_schema() -> None:
-    orders = [parse_order(line) for line in northwind.order_lines()]
+    orders = [parse_order(orjson.dumps(order)) for order in northwind.submissions()]
     assert len(orders) == len({order.order_id for order in orders}) == 830
     assert sum(len(order.lines) for order in orders) == 2_155
     assert len({order.ship_to.country for order in orders}) == 21
@@ -51,19 +52,18 @@ def test_names_keep_their_accents() -> None:
     assert any(order["ship_to"]["city"] == "Münster" for order in northwind.submissions())
 
 
-def test_every_ordered_sku_has_a_stock_receipt() -> None:
-    receipts = {receipt.sku: receipt for receipt in northwind.stock_receipts()}
-    demand = northwind.demand(northwind.submissions())
-    assert len(receipts) == 77
-    assert demand.keys() <= receipts.keys()
-    assert demand.total() == 51_317
-    assert receipts["NW-1"] == northwind.StockReceipt(sku="NW-1", name="Chai", units=39)
+def test_every_ordered_sku_is_a_product() -> None:
+    skus = set(northwind.skus())
+    ordered = demand(northwind.submissions())
+    assert len(skus) == 77
+    assert ordered.keys() <= skus
+    assert ordered.total() == 51_317
 
 
 def test_the_demo_stocks_the_components_of_a_bundle_that_is_ordered() -> None:
     orders = list(northwind.submissions())
     stocked = {sku for _, sku in scenario.first_delivery(orders)}
     for bundle, components in scenario.BUNDLES.items():
-        assert northwind.demand(orders)[bundle]
+        assert demand(orders)[bundle]
         assert bundle not in stocked
         assert stocked >= components.keys()
