@@ -119,7 +119,7 @@ docs: venv-dev ## build the documentation site in build/docs; a broken link or a
 	@echo "Open build/docs/index.html in a browser."
 
 .PHONY: screenshots
-screenshots: venv-dev ## regenerate the README screenshots (needs Chromium)
+screenshots: venv-dev ## regenerate the manual's screenshots (needs Chromium)
 	@$(BIN)/python -m tools.screenshots
 
 .PHONY: fmt

@@ -16,14 +16,11 @@ from tests.system.docs.pages import PAGES
 
 pytestmark = pytest.mark.xdist_group("node")
 
-CLIENT = "from orderwright import Client, commands\nclient = Client.connect()\n"
 # The names that a page's examples take from the reader's own program.
 CONTEXT = {
     "docs/how-to/outgoing-webhooks.md": "csrf_exempt = settings = HttpResponse = Order = cast(Any, 0)\n",
     "docs/how-to/python-client.md": "import pytest\n",
-    "docs/how-to/returns.md": f"{CLIENT}form_id = ''\n",
     "docs/how-to/submit-orders.md": "connection = basket_id = cast(Any, 0)\norder: dict[str, Any] = {}\n",
-    "docs/how-to/warehouse.md": f"{CLIENT}def send_to_printer(content: bytes, media_type: str) -> None: ...\n",
 }
 # Both checkers must report each line that ends in `# wrong`, and no other. `# wrong: NAME` applies to one checker.
 PROGRAM = """
