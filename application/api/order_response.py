@@ -116,7 +116,7 @@ def _edit(view: OrderView, edit: Edit) -> OrderEdit:
         number=request.number,
         status=edit.status,
         reason=edit.refusal.reason if edit.refusal else None,
-        removed=tuple(Units(line=item.line, sku=decode_id(item.sku), quantity=item.quantity) for item in removed),
+        removed=_decoded(removed),
         added=tuple(
             Units(line=item.number, sku=decode_id(item.sku), quantity=item.quantity) for item in request.ordered_lines()
         ),

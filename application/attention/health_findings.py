@@ -59,7 +59,7 @@ def run_checks(query: AttentionQuery) -> Iterator[Finding]:
         items = query.page(kind, limit=MAX_PROBLEMS_LISTED).items if kind in counts else []
         if not items:
             if check.ok_message:
-                yield Finding(check=check.check_id, state="ok", why=check.ok_message)
+                yield Finding.ok(check.check_id, check.ok_message)
         elif kind is Kind.BREAKER:
             for item in items:
                 fix = f"{item.action} Run: {item.command}"

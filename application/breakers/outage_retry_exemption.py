@@ -10,7 +10,6 @@ again shortly afterwards. If the database is unavailable, the worker postpones t
 import threading
 from collections.abc import Callable, Sequence
 from datetime import datetime
-from typing import Protocol
 
 import structlog
 
@@ -22,18 +21,10 @@ log = structlog.get_logger()
 
 REPEAT_AFTER_S = 2.0
 Credit = Callable[[Sequence[Step]], int]
-
-
-class RestoreAttempts(Protocol):
-    """Restore the attempts that jobs of these steps have used since the given time. Return the number of jobs."""
-
-    def __call__(self, steps: Sequence[Step], since: datetime, /) -> int: ...
-
-
-class ExcludeOutageTime(Protocol):
-    """Exclude a period from the retry deadline of jobs of these steps. Return the number of jobs."""
-
-    def __call__(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int: ...
+RestoreAttempts = Callable[[Sequence[Step], datetime], int]
+"""Restores the attempts that jobs of these steps have used since the given time. Returns the number of jobs."""
+ExcludeOutageTime = Callable[[Sequence[Step], datetime, datetime], int]
+"""Excludes a period from the retry deadline of jobs of these steps. Returns the number of jobs."""
 
 
 def no_outage_credit(steps: Sequence[Step], since: datetime, ended: datetime | None = None, /) -> int:

@@ -17,14 +17,9 @@ from datetime import datetime, timedelta
 import structlog
 
 from orderwright.application.breakers import model
+from orderwright.application.breakers import outage_retry_exemption as exemption
 from orderwright.application.breakers.call_window import TripReason
 from orderwright.application.breakers.local_state import LocalBreakerState
-from orderwright.application.breakers.outage_retry_exemption import (
-    ExcludeOutageTime,
-    OutageCredits,
-    RestoreAttempts,
-    no_outage_credit,
-)
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking
@@ -58,8 +53,8 @@ class SharedBreakers:
         *,
         process: str,
         limits: model.Limits | None = None,
-        restore_attempts: RestoreAttempts = no_outage_credit,
-        exclude_outage_time: ExcludeOutageTime = no_outage_credit,
+        restore_attempts: exemption.RestoreAttempts = exemption.no_outage_credit,
+        exclude_outage_time: exemption.ExcludeOutageTime = exemption.no_outage_credit,
         refresh_interval_s: float = 0.5,
         clock: Callable[[], float] = time.monotonic,
         random: Callable[[], float] = default_rng.random,
@@ -67,7 +62,7 @@ class SharedBreakers:
         self._store = store
         self._process = process
         self._limits = limits or model.Limits()
-        self._outage_credits = OutageCredits(restore_attempts, exclude_outage_time, clock)
+        self._outage_credits = exemption.OutageCredits(restore_attempts, exclude_outage_time, clock)
         self._refresh_interval_s = refresh_interval_s
         self._clock = clock
         self._random = random
@@ -137,8 +132,7 @@ class SharedBreakers:
             return
         permits, tokens = local.take_unused_grants(count)
         if permits or tokens:
-            with local.update_lock:
-                self._apply_shared(local, model.ReturnGrants(permits=permits, tokens=tokens))
+            self._apply_locked(local, model.ReturnGrants(permits=permits, tokens=tokens))
 
     def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless the call is allowed."""
@@ -169,10 +163,8 @@ class SharedBreakers:
         if _is_inconclusive(error):
             run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
             return
-        failed, slow = (
-            _is_failure(error),
-            elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s),
-        )
+        failed = _is_failure(error)
+        slow = elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s)
         self._urgent = self._urgent or failed
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
@@ -180,12 +172,12 @@ class SharedBreakers:
             probed = model.ProbeFinished(
                 permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
             )
-            run_blocking(lambda: self._record_result(local, probed))
+            run_blocking(lambda: self._apply_locked(local, probed))
             return
         if failed and (local.breaker.dependency, job.key.order_id) in self._outliers:
             return
         if not failed and local.breaker.is_affected_by_success(job.key.order_id):
-            run_blocking(lambda: self._record_result(local, model.CallSucceeded(order_id=job.key.order_id)))
+            run_blocking(lambda: self._apply_locked(local, model.CallSucceeded(order_id=job.key.order_id)))
         now = self._clock()
         tripped = local.record_call(job, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
@@ -217,7 +209,7 @@ class SharedBreakers:
         ago = timedelta(seconds=self._clock() - failing_since)
         self._outage_credits.restore_attempts(local.breaker.dependency, self._now() - ago - OUTAGE_START_MARGIN)
 
-    def _record_result(self, local: LocalBreakerState, event: model.ProbeFinished | model.CallSucceeded) -> None:
+    def _apply_locked(self, local: LocalBreakerState, event: model.Input) -> None:
         with local.update_lock:
             self._apply_shared(local, event)
 
@@ -286,8 +278,7 @@ class SharedBreakers:
         unsynced_trips = self._unsynced_trips()
         self._reload()
         for local, trip in unsynced_trips:
-            with local.update_lock:
-                self._apply_shared(local, trip)
+            self._apply_locked(local, trip)
         self._flush_call_counts()
         self._outage_credits.apply_due()
         for local in self._local_states.values():
@@ -338,8 +329,7 @@ class SharedBreakers:
         backlog = self._store.count_waiting(jobs_calling(name), min(limit, 100_000))
         if backlog >= limit:
             return  # only a lower bound, which would look small if recovery started or sped up during the count
-        with local.update_lock:
-            self._apply_shared(local, model.BacklogMeasured(backlog=backlog))
+        self._apply_locked(local, model.BacklogMeasured(backlog=backlog))
 
     def _flush_call_counts(self) -> None:
         successes = {name: local.take_success_counts(self._slot()) for name, local in self._local_states.items()}

@@ -12,34 +12,17 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import assert_never
 
-from orderwright.application.breakers.model import (
-    NEVER,
-    BacklogMeasured,
-    Breaker,
-    CallSucceeded,
-    Changed,
-    Force,
-    Granted,
-    Input,
-    Limits,
-    Output,
-    Pause,
-    Permit,
-    ProbeFinished,
-    RequestGrants,
-    ReturnGrants,
-    State,
-    Trip,
-)
+from orderwright.application.breakers import model
+from orderwright.application.breakers.model import NEVER, Breaker, Limits, State
 from orderwright.application.breakers.outliers import after_failures, after_success
 
 CLOCK_MARGIN = 2.0  # a deadline beyond this multiple of its maximum means that the database clock was set back
 CLOCK_LAG_S = 10.0  # upper bound on how far a process's estimate of the database time lags
 
-StateAndOutputs = tuple[Breaker, tuple[Output, ...]]
+StateAndOutputs = tuple[Breaker, tuple[model.Output, ...]]
 
 
-def apply(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:
+def apply(breaker: Breaker, event: model.Input, now: datetime, limits: Limits) -> StateAndOutputs:
     """Apply an input to the breaker. Return the new breaker and the resulting grants and transitions.
 
     `now` is the database time, and `event` supplies any random values. The transitions follow these rules:
@@ -58,23 +41,23 @@ def apply(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> Stat
     return after, (*lapsed, *outputs)
 
 
-def _dispatch(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:  # noqa: PLR0911 - one case per input type
+def _dispatch(breaker: Breaker, event: model.Input, now: datetime, limits: Limits) -> StateAndOutputs:  # noqa: PLR0911 - one case per input type
     match event:
-        case Trip():
+        case model.Trip():
             return _trip(breaker, event, now, limits)
-        case RequestGrants():
+        case model.RequestGrants():
             return _request_grants(breaker, event, now, limits)
-        case ReturnGrants():
+        case model.ReturnGrants():
             return _return_grants(breaker, event), ()
-        case ProbeFinished():
+        case model.ProbeFinished():
             return _record_probe(_track_outliers(breaker, event), event, now, limits)
-        case CallSucceeded(order_id=order_id):
+        case model.CallSucceeded(order_id=order_id):
             return replace(breaker, failing=after_success(breaker.failing, order_id)), ()
-        case Pause():
+        case model.Pause():
             return _pause(breaker, event, now, limits)
-        case BacklogMeasured():
+        case model.BacklogMeasured():
             return _check_backlog(breaker, event, now, limits)
-        case Force():
+        case model.Force():
             return _force(breaker, event, now)
         case _:
             assert_never(event)
@@ -87,7 +70,7 @@ def expire_override(breaker: Breaker, now: datetime) -> StateAndOutputs:
     return _resume_automatic(breaker, now, who="", why="the manual override expired")
 
 
-def _trip(breaker: Breaker, event: Trip, now: datetime, limits: Limits) -> StateAndOutputs:
+def _trip(breaker: Breaker, event: model.Trip, now: datetime, limits: Limits) -> StateAndOutputs:
     if breaker.forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
         return breaker, ()
     updated = replace(breaker, failure_rate=event.failure_rate, failing=after_failures(breaker.failing, event.orders))
@@ -102,12 +85,12 @@ def _open(breaker: Breaker, why: str, jitter: float, now: datetime, limits: Limi
     return _transition(State.OPEN, replace(breaker, probe_at=probe_at, openings=breaker.openings + 1), now, why)
 
 
-def _request_grants(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
+def _request_grants(breaker: Breaker, event: model.RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     if event.count <= 0 or breaker.is_paused(now):
         return breaker, ()
     match breaker.state:
         case State.CLOSED:
-            return breaker, (Granted(count=event.count),)
+            return breaker, (model.Granted(count=event.count),)
         case State.RECOVERING:
             return _issue_tokens(breaker, event.count, now, limits)
         case State.HALF_OPEN:
@@ -118,7 +101,7 @@ def _request_grants(breaker: Breaker, event: RequestGrants, now: datetime, limit
             assert_never(breaker.state)
 
 
-def _half_open_if_due(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
+def _half_open_if_due(breaker: Breaker, event: model.RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     longest = timedelta(seconds=limits.open_cap_s) * CLOCK_MARGIN
     if breaker.forced or now < breaker.probe_at <= now + longest:
         return breaker, ()
@@ -127,7 +110,7 @@ def _half_open_if_due(breaker: Breaker, event: RequestGrants, now: datetime, lim
     return after, (*transitions, *granted)
 
 
-def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
+def _issue_permits(breaker: Breaker, event: model.RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     active = _active_permits(breaker, now, limits)
     free = limits.permits - breaker.succeeded - breaker.failed - len(active)
     count = min(event.count, free)
@@ -135,13 +118,14 @@ def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits
         return breaker, ()
     until = now + timedelta(seconds=limits.slow_services.get(breaker.dependency, limits.permit_s))
     new_permits = tuple(
-        Permit(id=breaker.issued + number, holder=event.holder, expires_at=until) for number in range(1, count + 1)
+        model.Permit(id=breaker.issued + number, holder=event.holder, expires_at=until)
+        for number in range(1, count + 1)
     )
     after = replace(breaker, permits=active + new_permits, issued=breaker.issued + count)
-    return after, (Granted(count=count, permits=new_permits),)
+    return after, (model.Granted(count=count, permits=new_permits),)
 
 
-def _active_permits(breaker: Breaker, now: datetime, limits: Limits) -> tuple[Permit, ...]:
+def _active_permits(breaker: Breaker, now: datetime, limits: Limits) -> tuple[model.Permit, ...]:
     longest = timedelta(seconds=limits.slow_services.get(breaker.dependency, limits.permit_s)) * CLOCK_MARGIN
     return tuple(permit for permit in breaker.permits if now < permit.expires_at <= now + longest)
 
@@ -155,12 +139,11 @@ def _issue_tokens(breaker: Breaker, requested: int, now: datetime, limits: Limit
     count = min(requested, int(available))
     if count <= 0:
         return breaker, ()
-    return replace(breaker, tokens=available - count, tokens_at=breaker.tokens_at if elapsed_s == 0 else now), (
-        Granted(count=count),
-    )
+    after = replace(breaker, tokens=available - count, tokens_at=breaker.tokens_at if elapsed_s == 0 else now)
+    return after, (model.Granted(count=count),)
 
 
-def _return_grants(breaker: Breaker, event: ReturnGrants) -> Breaker:
+def _return_grants(breaker: Breaker, event: model.ReturnGrants) -> Breaker:
     if breaker.state is State.HALF_OPEN and event.permits:
         return replace(breaker, permits=tuple(permit for permit in breaker.permits if permit.id not in event.permits))
     if breaker.state is State.RECOVERING and event.tokens > 0:
@@ -168,7 +151,7 @@ def _return_grants(breaker: Breaker, event: ReturnGrants) -> Breaker:
     return breaker
 
 
-def _track_outliers(breaker: Breaker, event: ProbeFinished) -> Breaker:
+def _track_outliers(breaker: Breaker, event: model.ProbeFinished) -> Breaker:
     """Update outlier tracking with a probe result, even one that arrives too late to affect the state."""
     if not event.order_id:
         return breaker
@@ -177,7 +160,7 @@ def _track_outliers(breaker: Breaker, event: ProbeFinished) -> Breaker:
     return replace(breaker, failing=after_failures(breaker.failing, [event.order_id]))
 
 
-def _record_probe(breaker: Breaker, event: ProbeFinished, now: datetime, limits: Limits) -> StateAndOutputs:
+def _record_probe(breaker: Breaker, event: model.ProbeFinished, now: datetime, limits: Limits) -> StateAndOutputs:
     remaining = tuple(permit for permit in breaker.permits if permit.id != event.permit)
     if breaker.state is not State.HALF_OPEN or len(remaining) == len(breaker.permits):
         return breaker, ()
@@ -206,7 +189,7 @@ def _with_rate(breaker: Breaker, rate: float, now: datetime, steady: timedelta) 
     return replace(breaker, release_rate=rate, steady_until=now + steady, tokens=0.0, tokens_at=now)
 
 
-def _pause(breaker: Breaker, event: Pause, now: datetime, limits: Limits) -> StateAndOutputs:
+def _pause(breaker: Breaker, event: model.Pause, now: datetime, limits: Limits) -> StateAndOutputs:
     """Pause calls. The first request also lowers the rate; those from calls already in flight only extend the pause."""
     if breaker.forced:
         return breaker, ()
@@ -242,7 +225,7 @@ def _is_service_wide_pause(breaker: Breaker, now: datetime, limits: Limits) -> b
     return limited_again or breaker.state in {State.OPEN, State.HALF_OPEN}
 
 
-def _check_backlog(breaker: Breaker, event: BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
+def _check_backlog(breaker: Breaker, event: model.BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
     if not breaker.needs_backlog_check(now):
         return breaker, ()
     if breaker.state is State.HALF_OPEN:
@@ -252,14 +235,14 @@ def _check_backlog(breaker: Breaker, event: BacklogMeasured, now: datetime, limi
     return _transition(State.CLOSED, replace(breaker, openings=0), now, "the backlog is empty")
 
 
-def _recover_if_idle(breaker: Breaker, event: BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
+def _recover_if_idle(breaker: Breaker, event: model.BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
     """Start recovery if no job is left to probe with, because the next order may not arrive for a day."""
     if event.backlog or _active_permits(breaker, now, limits):
         return breaker, ()
     return _recover(breaker, f"{breaker.succeeded} of its probes succeeded and the backlog is empty", now, limits)
 
 
-def _force(breaker: Breaker, event: Force, now: datetime) -> StateAndOutputs:
+def _force(breaker: Breaker, event: model.Force, now: datetime) -> StateAndOutputs:
     if event.to is None:
         return _resume_automatic(breaker, now, who=event.who, why=event.why)
     if breaker.state is State.CLOSED:
@@ -278,6 +261,6 @@ def _resume_automatic(breaker: Breaker, now: datetime, *, who: str, why: str) ->
 
 
 def _transition(state: State, breaker: Breaker, now: datetime, why: str, who: str = "") -> StateAndOutputs:
-    changed = Changed(before=breaker.state, after=state, why=why, who=who)
+    changed = model.Changed(before=breaker.state, after=state, why=why, who=who)
     after = replace(breaker, state=state, since=now, why=why, permits=(), succeeded=0, failed=0)
     return after, (changed,)

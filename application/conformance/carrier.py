@@ -4,8 +4,12 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
+from orderwright.application.conformance.check import (
+    Check,
+    authentication_check,
+    idempotency_check,
+    status_lookup_check,
+)
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient, Unavailable

@@ -5,8 +5,12 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
+from orderwright.application.conformance.check import (
+    Check,
+    authentication_check,
+    idempotency_check,
+    status_lookup_check,
+)
 from orderwright.application.conformance.formatting import describe
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain import outside
@@ -46,9 +50,8 @@ def _is_single_capture(runner: CheckRunner, authorization: outside.PaymentAuthor
 def _authorize_and_capture(runner: CheckRunner) -> tuple[str, str]:
     """Authorize and capture a payment, and return both references."""
     authorization = _authorize(runner)
-    return authorization.reference, runner.expect(
-        _capture_request(runner, authorization, 1000), outside.PaymentCaptured
-    ).reference
+    captured = runner.expect(_capture_request(runner, authorization, 1000), outside.PaymentCaptured)
+    return authorization.reference, captured.reference
 
 
 def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int) -> outside.RefundPayment:
@@ -72,10 +75,7 @@ def _check_amount_and_expiry(runner: CheckRunner) -> None:
 def _check_decline(runner: CheckRunner) -> None:
     if not runner.declined:
         raise CheckSkipped("pass --declined TOKEN with a payment token that the gateway declines")
-    order = runner.new_order_id()
-    request = outside.AuthorizePayment(
-        key=f"{order}:auth:1", order_id=order, amount=runner.money(1000), token=runner.declined
-    )
+    request = replace(_authorize_request(runner), token=runner.declined)
     runner.expect_same(request, runner.expect(request, outside.PaymentDeclined))
 
 

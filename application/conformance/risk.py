@@ -1,7 +1,6 @@
 """Conformance checks for fraud risk services."""
 
-from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import authentication_check, idempotency_check
+from orderwright.application.conformance.check import Check, authentication_check, idempotency_check
 from orderwright.application.conformance.service_assertions import CheckRunner
 from orderwright.domain.outside import AssessRisk, RiskVerdict
 

@@ -7,8 +7,12 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
+from orderwright.application.conformance.check import (
+    Check,
+    authentication_check,
+    idempotency_check,
+    status_lookup_check,
+)
 from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner
 from orderwright.domain import outside
 from orderwright.domain.values import Units

@@ -11,26 +11,16 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from time import monotonic
-from typing import Protocol
 
 from orderwright.application.dead_letters.action_types import Outcome
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, FilterTerm
+from orderwright.application.dead_letters.manager import DeadLetterManager
+from orderwright.application.ports.dead_letters import Filter, FilterTerm
 
 PAGE_SIZE = 200
 BATCH_INTERVAL_S = 0.25
 MAX_REPORTED = 1_000
 
 Decide = Callable[[Sequence[int]], list[Outcome]]
-
-
-class DeadLetterSource(Protocol):
-    """Lists and counts dead letters."""
-
-    def page(
-        self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
-    ) -> Sequence[DeadLetterRecord]: ...
-
-    def count(self, criteria: Filter) -> int: ...
 
 
 @dataclass(slots=True)
@@ -57,7 +47,7 @@ class Redrive:
     `rate` is in dead letters per second, or None for no limit. `wait` sleeps and returns whether a stop was requested.
     """
 
-    source: DeadLetterSource
+    source: DeadLetterManager
     decide: Decide
     wait: Callable[[float], bool]
     rate: float | None = None

@@ -57,13 +57,8 @@ class DeadLetterQuery:
         events = self.manager.history(record)
         keys = self.keys() if personal_data and events else REDACTED
         history = [
-            HistoryEntry(
-                recorded.recorded_at,
-                type(recorded.event).__name__,
-                recorded.event.by,
-                keys.decrypt_note(recorded.event.note),
-            )
-            for recorded in events
+            HistoryEntry(row.recorded_at, type(row.event).__name__, row.event.by, keys.decrypt_note(row.event.note))
+            for row in events
         ]
         return DeadLetterDetail(
             record=with_service_message(record, self.manager.store, self.keys) if personal_data else record,

@@ -8,6 +8,7 @@ For a rejected message, the preview says whether the message would now pass vali
 """
 
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from msgspec import structs
@@ -43,57 +44,40 @@ class DryRunResult:
 
 def dry_run_message(record: DeadLetterRecord, messages: MessageRetrier) -> DryRunResult:
     """Predict whether the message's consumer would accept it now."""
-    subject = f"{record.origin} ({record.size} bytes)"
+    prediction = partial(DryRunResult, letter=record.id, subject=f"{record.origin} ({record.size} bytes)")
     try:
-        description = messages.validate(record)
+        return prediction(outlook=messages.validate(record), would_run=True)
     except CommandRefused as error:
-        return DryRunResult(
-            letter=record.id, subject=subject, outlook=f"would be rejected again: {error}", would_run=False
-        )
-    return DryRunResult(letter=record.id, subject=subject, outlook=description, would_run=True)
+        return prediction(outlook=f"would be rejected again: {error}", would_run=False)
 
 
 def dry_run_step(record: DeadLetterRecord, job: JobKey, view: OrderView, context: Context) -> DryRunResult:
     """Apply the retry to the order in memory and predict what the step would do."""
+    prediction = partial(DryRunResult, letter=record.id, subject=str(job))
     if view.order.placed is None:
-        description = "there is no such order; the dead letter can only be discarded"
-        return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False)
-    event = StepRetried(step=job.step, part=job.part, ordinal=job.ordinal, by="", note="", at=context.now)
-    after = processes.extend(view, processes.process_stream(job.order_id), [event])
-    desired_jobs = processes.react(after, context.policy)
-    job_names = tuple(
-        sorted(f"{desired.key.step.value} {desired.key.part}/{desired.key.ordinal}" for desired in desired_jobs)
-    )
-    if job not in {desired.key for desired in desired_jobs}:
-        description = "the order no longer needs this step; a retry would only mark the dead letter obsolete"
-        return DryRunResult(letter=record.id, subject=str(job), outlook=description, would_run=False, wants=job_names)
-    return _begin_step(record, job, after, context, job_names)
-
-
-def _begin_step(
-    record: DeadLetterRecord, job: JobKey, view: OrderView, context: Context, desired_jobs: tuple[str, ...]
-) -> DryRunResult:
+        return prediction(outlook="there is no such order; the dead letter can only be discarded", would_run=False)
+    retried = StepRetried(step=job.step, part=job.part, ordinal=job.ordinal, by="", note="", at=context.now)
+    after = processes.extend(view, processes.process_stream(job.order_id), [retried])
+    desired_jobs = [desired.key for desired in processes.react(after, context.policy)]
+    wants = tuple(sorted(f"{key.step.value} {key.part}/{key.ordinal}" for key in desired_jobs))
+    if job not in desired_jobs:
+        outlook = "the order no longer needs this step; a retry would only mark the dead letter obsolete"
+        return prediction(outlook=outlook, would_run=False, wants=wants)
     try:
-        result = steps.begin(view, Job(job, 1, 0), context)
+        result = steps.begin(after, Job(job, 1, 0), context)
     except OrderwrightError as error:
-        description = f"would fail again immediately: {error}"
-        return DryRunResult(
-            letter=record.id, subject=str(job), outlook=description, would_run=False, wants=desired_jobs
-        )
+        return prediction(outlook=f"would fail again immediately: {error}", would_run=False, wants=wants)
     events = tuple(type(event).__name__ for _, stream_events in result.changes for event in stream_events)
-    return DryRunResult(
-        letter=record.id,
-        subject=str(job),
-        outlook=f"would {describe_job(view, job)}"
-        if isinstance(result.request, CallCustomStep)
-        else _describe_result(result, events),
+    is_custom_step = isinstance(result.request, CallCustomStep)
+    return prediction(
+        outlook=f"would {describe_job(after, job)}" if is_custom_step else _describe_result(result, events),
         would_run=True,
         request=_format_request(result.request) if result.request else "",
         key=getattr(result.request, "key", ""),
         inquires_first=result.inquire,
         acts=result.may_resend,
         events=events,
-        wants=desired_jobs,
+        wants=wants,
     )
 
 
@@ -110,11 +94,7 @@ def _describe_result(result: steps.StepResult, events: tuple[str, ...]) -> str:
 
 def _format_request(request: Any) -> str:  # noqa: ANN401 - any request
     """Format the request as one line, without personal data."""
-    fields = {
-        field.name: getattr(request, field.name)
-        for field in structs.fields(request)
-        if field.name in _NON_PERSONAL_FIELDS
-    }
+    fields = {name: value for name, value in structs.asdict(request).items() if name in _NON_PERSONAL_FIELDS}
     return f"{type(request).__name__}({', '.join(f'{name}={_format_value(value)}' for name, value in fields.items())})"
 
 

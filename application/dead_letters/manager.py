@@ -15,12 +15,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import groupby
 
-from msgspec import structs
-
 from orderwright.application.commands.result import EffectChanged
-from orderwright.application.dead_letters import failed_job_actions, message_actions
+from orderwright.application.dead_letters import message_actions
 from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Outcome, Plan
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
+from orderwright.application.dead_letters.failed_job_actions import Change, JobPlanner, order_exists
 from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.dead_letters.resolution_instructions import advice, history_of
 from orderwright.application.engine.append_requests import with_reservations
@@ -141,7 +140,7 @@ class DeadLetterManager:
                 return Plan(rejection=_not_open_message(record))
             if record.run is None:
                 return self.messages.plan_retry(record, context, operator)
-            return failed_job_actions.plan_retry(record, record.run, context, self.policy, operator)
+            return JobPlanner(record, record.run, context, self.policy, operator).retry()
 
         return self._decide(ids, plan, operator)
 
@@ -151,9 +150,9 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
-            if record.run is None or not failed_job_actions.order_exists(record, context):
+            if record.run is None or not order_exists(record, context):
                 return message_actions.plan_discard(record, context, operator)
-            return failed_job_actions.plan_discard(record, record.run, context, self.policy, operator)
+            return JobPlanner(record, record.run, context, self.policy, operator).discard()
 
         return self._decide(ids, plan, operator)
 
@@ -163,9 +162,9 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.DISCARDED:
                 return Plan(rejection=f"cannot restore the dead letter: it is {record.state.value}, not discarded")
-            if record.run is None or not failed_job_actions.order_exists(record, context):
+            if record.run is None or not order_exists(record, context):
                 return message_actions.plan_restore(record, context, operator)
-            return failed_job_actions.plan_restore(record, record.run, context, self.policy, operator)
+            return JobPlanner(record, record.run, context, self.policy, operator).restore()
 
         return self._decide(ids, plan, operator)
 
@@ -192,12 +191,7 @@ class DeadLetterManager:
                 return Plan(rejection=str(error))
             if expect is not None and expect != _summaries(changes):
                 raise EffectChanged
-            resolution = failed_job_actions.plan_resolution(record, job, context, self.policy, operator, changes)
-            assert resolution.request is not None  # noqa: S101 - a resolution always writes events
-            return replace(
-                resolution,
-                request=structs.replace(resolution.request, expected={**resolution.request.expected, **versions}),
-            )
+            return JobPlanner(record, job, context, self.policy, operator).resolve(changes, versions)
 
         return self._decide([dead_letter_id], plan, operator)[0]
 
@@ -277,7 +271,7 @@ class DeadLetterManager:
                         letter=dead_letter_id, done=False, message=_conflict_message(current[dead_letter_id])
                     )
             applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
-            step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
+            step_context = self._step_context(context, book)
             for key, plan in applicable.items():
                 order = context.orders.get(plan.request.lock) if plan.request else None
                 if plan.request and order:
@@ -296,7 +290,7 @@ class DeadLetterManager:
 
     def _resolution(
         self, record: DeadLetterRecord, context: DecisionContext, reference: str, *, happened: bool, taken: bool
-    ) -> tuple[JobKey, list[failed_job_actions.Change], dict[str, int]]:
+    ) -> tuple[JobKey, list[Change], dict[str, int]]:
         """Return the job, the events that resolve it, and the versions of the stock that they depend on."""
         if record.run is None:
             raise CommandRefused(
@@ -307,7 +301,7 @@ class DeadLetterManager:
             raise CommandRefused(_not_open_message(record))
         view = context.orders[record.run.order_id].view
         book = self._load_stock(steps.stock_to_conclude(view, record.run))
-        step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
+        step_context = self._step_context(context, book)
         versions = {stream: version for stream, (_, version) in book.entries().items()}
         result = steps.resolve_manually(
             view, record.run, happened, reference, step_context, taken=taken, encrypt_note=self.encrypt_note
@@ -350,15 +344,12 @@ class DeadLetterManager:
             return dry_run_message(record, self.messages)
         if reason := context.read_error(record):
             return DryRunResult(letter=record.id, subject=str(record.run), outlook=reason, would_run=False)
-        loaded = context.orders[record.run.order_id]
-        needed = self._stock_streams(loaded.view, record.run)
-        step_context = Context(
-            now=context.now, policy=self.policy, warehouses=self.warehouses, stock=self._load_stock(needed)
-        )
-        return dry_run_step(record, record.run, loaded.view, step_context)
+        view = context.orders[record.run.order_id].view
+        needed = steps.stock_to_begin(view, record.run, self.warehouses) if view.order.placed else set()
+        return dry_run_step(record, record.run, view, self._step_context(context, self._load_stock(needed)))
 
-    def _stock_streams(self, view: processes.OrderView, job: JobKey) -> set[str]:
-        return steps.stock_to_begin(view, job, self.warehouses) if view.order.placed else set()
+    def _step_context(self, context: DecisionContext, stock: StockBook) -> Context:
+        return Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=stock)
 
     def _load_stock(self, streams: set[str]) -> StockBook:
         loaded = {stream: (stocks.Stock(), 0) for stream in streams}
@@ -369,7 +360,7 @@ class DeadLetterManager:
         return StockBook(loaded)
 
 
-def _summaries(changes: Sequence[failed_job_actions.Change]) -> tuple[str, ...]:
+def _summaries(changes: Sequence[Change]) -> tuple[str, ...]:
     """Describe the events. Omit an authorization's expiry time, which would differ between preview and action."""
     return tuple(
         f"{format_money(event.amount)} {'captured' if event.taken else 'authorized'}"

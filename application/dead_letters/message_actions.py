@@ -11,14 +11,13 @@ in these cases:
 import ast
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any
 
 from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.application.ports.store import AppendRequest
-from orderwright.domain.dead_letter_events import MessageDiscarded, MessageEdited, MessageRestored, MessageRetried
+from orderwright.domain import dead_letter_events as events
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.streams import dead_letter_stream
 
@@ -39,7 +38,7 @@ class MessageRetrier:
             message = self.to_outbound(record)
         except CommandRefused as error:
             return Plan(rejection=error.reason)
-        event = MessageRetried(queue=record.origin, by=operator.by, note=operator.reason, at=context.now)
+        event = events.MessageRetried(queue=record.origin, by=operator.by, note=operator.reason, at=context.now)
         request = _append_request(record, event, "retry", context, operator)
         return Plan(request=request, state=DeadLetterState.RETRIED, message=message, summary=f"sent to {record.origin}")
 
@@ -86,32 +85,26 @@ class MessageRetrier:
 
 def plan_discard(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
     """Plan to discard the dead letter."""
-    request = _append_request(
-        record, MessageDiscarded(by=operator.by, note=operator.reason, at=context.now), "discard", context, operator
-    )
+    event = events.MessageDiscarded(by=operator.by, note=operator.reason, at=context.now)
+    request = _append_request(record, event, "discard", context, operator)
     return Plan(request=request, state=DeadLetterState.DISCARDED, summary="discarded; undo with `dlq restore`")
 
 
 def plan_restore(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
     """Plan to reopen the discarded dead letter."""
-    request = _append_request(
-        record, MessageRestored(by=operator.by, note=operator.reason, at=context.now), "restore", context, operator
-    )
+    event = events.MessageRestored(by=operator.by, note=operator.reason, at=context.now)
+    request = _append_request(record, event, "restore", context, operator)
     return Plan(request=request, state=DeadLetterState.OPEN, summary="reopened")
 
 
 def edit_request(record: DeadLetterRecord, copy: int, context: DecisionContext, operator: Operator) -> AppendRequest:
     """Build the append request that marks the original as replaced by its edited copy."""
-    event = MessageEdited(copy=copy, by=operator.by, note=operator.reason, at=context.now)
+    event = events.MessageEdited(copy=copy, by=operator.by, note=operator.reason, at=context.now)
     return _append_request(record, event, "edit", context, operator)
 
 
 def _append_request(
-    record: DeadLetterRecord,
-    event: Any,  # noqa: ANN401 - any dead-letter event
-    action: str,
-    context: DecisionContext,
-    operator: Operator,
+    record: DeadLetterRecord, event: events.DeadLetterEvent, action: str, context: DecisionContext, operator: Operator
 ) -> AppendRequest:
     """Build a request that appends one event to the dead letter's stream."""
     stream = dead_letter_stream(record.id)

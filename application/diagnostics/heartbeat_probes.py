@@ -148,20 +148,15 @@ def evaluate_probe(path: Path, probe: str, now: float) -> tuple[bool, str]:
         limits = float(live_s), float(ready_s)
     except (OSError, ValueError):
         return False, f"{role}: the heartbeat cannot be read"
+    process = f"{role} (pid {pid})"
     if not 0 <= age_s <= limits[0]:
-        problem = (
-            f"has sent no heartbeat for {age_s:.0f} s (limit {limits[0]:.0f} s)"
-            if age_s > 0
-            else "has a heartbeat from before a restart"
-        )
-        return False, f"{role} (pid {pid}) {problem}"
+        silence = f"has sent no heartbeat for {age_s:.0f} s (limit {limits[0]:.0f} s)"
+        problem = silence if age_s > 0 else "has a heartbeat from before a restart"
+        return False, f"{process} {problem}"
     if probe == "live":
-        return True, f"{role} (pid {pid}) sent a heartbeat {age_s:.1f} s ago"
+        return True, f"{process} sent a heartbeat {age_s:.1f} s ago"
     if disconnected_s is None:
-        return False, f"{role} (pid {pid}) is not ready: it is starting or shutting down"
+        return False, f"{process} is not ready: it is starting or shutting down"
     if disconnected_s > limits[1]:
-        return (
-            False,
-            f"{role} (pid {pid}) has not reached its dependencies for {disconnected_s:.0f} s (limit {limits[1]:.0f} s)",
-        )
-    return True, f"{role} (pid {pid}) reached its dependencies {disconnected_s:.1f} s ago"
+        return False, f"{process} has not reached its dependencies for {disconnected_s:.0f} s (limit {limits[1]:.0f} s)"
+    return True, f"{process} reached its dependencies {disconnected_s:.1f} s ago"

@@ -59,9 +59,8 @@ def configure(
         logger_factory=structlog.WriteLoggerFactory(file=out),  # one write per line: processes can share the stream
         cache_logger_on_first_use=True,
     )
-    handler = _StructlogHandler()
     root = logging.getLogger()
-    root.handlers[:] = [handler]
+    root.handlers[:] = [_StructlogHandler()]
     root.setLevel(max(logging.WARNING, getattr(logging, level.upper())))
 
 

@@ -36,8 +36,6 @@ def advise(defects: Sequence[SchemaDefect]) -> list[str]:
 
 def summarize_migrations(pending: Sequence[str]) -> str:
     """List the names, or give the count and range if there are many."""
-    return (
-        ", ".join(pending)
-        if len(pending) <= MAX_LISTED_MIGRATIONS
-        else f"{len(pending)} migrations, from {pending[0]} to {pending[-1]}"
-    )
+    if len(pending) <= MAX_LISTED_MIGRATIONS:
+        return ", ".join(pending)
+    return f"{len(pending)} migrations, from {pending[0]} to {pending[-1]}"

@@ -68,7 +68,7 @@ def find_bottleneck(
 def examine(bottleneck: Bottleneck | None) -> list[Finding]:
     """Report the bottleneck. It is not a warning, because every busy pipeline has one."""
     why = f"{bottleneck.why}; {bottleneck.fix}" if bottleneck else "none"
-    return [Finding(check="bottleneck", state="ok", why=why)]
+    return [Finding.ok("bottleneck", why)]
 
 
 def _restriction(step: StepQueueStats, breakers: Sequence["BreakerView"], live: EffectiveSettings) -> Bottleneck | None:

@@ -20,7 +20,7 @@ def examine(store: EventReader, diagnosis: OrderDiagnosis, paths: Sequence[str])
         steps = load_steps(paths)
     except Misconfigured as error:
         fix = "correct the setting, or run this command where the workers' code is installed"
-        yield Finding(check=CHECK, state="warn", why=str(error), fix=fix)
+        yield Finding.warn(CHECK, str(error), fix=fix)
         return
     orders = open_orders(store, diagnosis.orders_with_custom_steps)
     missing = Counter(name for view in orders for name in _missing_functions(view, steps))
@@ -29,9 +29,9 @@ def examine(store: EventReader, diagnosis: OrderDiagnosis, paths: Sequence[str])
         fix = (
             "keep a step in the setting custom_steps until its orders are closed; `when=lambda order: False` retires it"
         )
-        yield Finding(check=CHECK, state="warn", why=f"orders may need code that no longer exists: {listed}", fix=fix)
+        yield Finding.warn(CHECK, f"orders may need code that no longer exists: {listed}", fix=fix)
     elif steps:
-        yield Finding(check=CHECK, state="ok", why=", ".join(steps))
+        yield Finding.ok(CHECK, ", ".join(steps))
 
 
 def _missing_functions(view: OrderView, steps: Mapping[str, CustomStep]) -> Iterator[str]:

@@ -27,18 +27,17 @@ def check_cluster(cluster: ClusterStatus) -> Iterator[Finding]:
     if cluster.quorum_error:
         why = f"{_reachability(cluster)}, no quorum: {cluster.quorum_error}"
         fix = "start the unreachable etcd members; until then, Orderwright cannot acquire leases or change settings"
-        yield Finding(check=CHECK, state="fail", why=why, fix=fix)
+        yield Finding.fail(CHECK, why, fix=fix)
     elif unreachable:
         why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
-        yield Finding(
-            check=CHECK,
-            state="warn",
-            why=why,
+        yield Finding.warn(
+            CHECK,
+            why,
             fix="start the unreachable etcd member or check its log; `etcdctl endpoint status` shows the "
             "state of a member",
         )
     else:
-        yield Finding(check=CHECK, state="ok", why=f"{_reachability(cluster)}, {_describe(cluster)}")
+        yield Finding.ok(CHECK, f"{_reachability(cluster)}, {_describe(cluster)}")
     yield from _inconsistencies(cluster)
     yield from _alarms(cluster)
 
@@ -65,16 +64,11 @@ def _inconsistencies(cluster: ClusterStatus) -> Iterator[Finding]:
         leaders = "; ".join(f"{member.address}: {_leader(member, members)}" for member in members)
         why = f"the members follow different leaders: {leaders}"
         fix = f"if this persists, check the network and that all members belong to one cluster ({DOCS})"
-        yield Finding(check="etcd leader", state="warn", why=why, fix=fix)
+        yield Finding.warn("etcd leader", why, fix=fix)
     versions = Counter(member.version for member in members)
     if len(versions) > 1:
         why = f"the members run different versions: {', '.join(sorted(versions))}"
-        yield Finding(
-            check="etcd version",
-            state="warn",
-            why=why,
-            fix="finish the upgrade so that all etcd members run the same version",
-        )
+        yield Finding.warn("etcd version", why, fix="finish the upgrade so that all etcd members run the same version")
 
 
 def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
@@ -86,18 +80,13 @@ def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
 def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
     if cluster.alarms is None:
         why = "cannot read the etcd cluster's alarms"
-        yield Finding(check="etcd alarms", state="warn", why=why, fix="run `etcdctl alarm list` as the etcd root user")
+        yield Finding.warn("etcd alarms", why, fix="run `etcdctl alarm list` as the etcd root user")
     elif cluster.alarms:
         why = (
             "the etcd cluster rejects writes and new leases because these alarms are active: "
             f"{', '.join(cluster.alarms)}"
         )
-        yield Finding(
-            check="etcd alarms",
-            state="fail",
-            why=why,
-            fix=f"list the alarms with `etcdctl alarm list`, then see {DOCS}",
-        )
+        yield Finding.fail("etcd alarms", why, fix=f"list the alarms with `etcdctl alarm list`, then see {DOCS}")
 
 
 def epochs(status: EpochStatus | None) -> Iterator[Finding]:
@@ -116,10 +105,9 @@ def check_epochs(status: EpochStatus) -> Finding:
         return _rolled_back("the etcd cluster has not issued any lease", status)
     if status.reached is not None and status.reached < status.fenced:
         return _rolled_back(f"the cluster is at epoch {status.reached}", status)
-    return Finding(
-        check="etcd epochs",
-        state="ok",
-        why="etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
+    return Finding.ok(
+        "etcd epochs",
+        "etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
         f"highest epoch recorded in PostgreSQL ({status.fenced})",
     )
 
@@ -130,4 +118,4 @@ def _rolled_back(detail: str, status: EpochStatus) -> Finding:
         "leases recover automatically; to recover the settings stored in etcd, run `orderwright settings "
         "restore --reason ...`"
     )
-    return Finding(check="etcd epochs", state="warn", why=why, fix=fix)
+    return Finding.warn("etcd epochs", why, fix=fix)

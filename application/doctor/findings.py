@@ -1,7 +1,7 @@
 """The result type of the `doctor` health checks."""
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, Self
 
 State = Literal["ok", "warn", "fail"]
 
@@ -65,3 +65,15 @@ class Finding:
     why: str
     fix: str = ""
     promise: str = ""
+
+    @classmethod
+    def ok(cls, check: str, why: str, *, promise: str = "") -> Self:
+        return cls(check=check, state="ok", why=why, promise=promise)
+
+    @classmethod
+    def warn(cls, check: str, why: str, *, fix: str, promise: str = "") -> Self:
+        return cls(check=check, state="warn", why=why, fix=fix, promise=promise)
+
+    @classmethod
+    def fail(cls, check: str, why: str, *, fix: str, promise: str = "") -> Self:
+        return cls(check=check, state="fail", why=why, fix=fix, promise=promise)

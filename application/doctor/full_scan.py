@@ -34,7 +34,7 @@ def examine(
     if unreadable is not None:
         yield unreadable
         return
-    yield Finding(check="events", state="ok", why="all events are readable", promise="P4")
+    yield Finding.ok("events", "all events are readable", promise="P4")
     yield _streams(diagnosis.broken_streams())
     yield _tracking(diagnosis.shared_tracking())
     yield _stock(store, on_progress)
@@ -43,7 +43,8 @@ def examine(
 
 
 def _first_unreadable(store: EventReader, on_progress: Progress) -> Finding | None:
-    log, position = LogReader(store), 0
+    log = LogReader(store)
+    position = 0
     try:
         for page in log.pages():
             position = page[-1].position
@@ -60,22 +61,17 @@ def _unreadable(log: LogReader, position: int, error: OrderwrightError) -> Findi
             position = page[-1].position
     except Poison as decode_error:
         error = decode_error
-    return Finding(
-        check="events",
-        state="fail",
-        why=f"the first event after position {position} cannot be read: {error}",
-        fix="restore the event's row in the `events` table from a backup, or run the Orderwright version that "
-        "wrote the event",
-        promise="P4",
-    )
+    why = f"the first event after position {position} cannot be read: {error}"
+    fix = "restore the event's row in the `events` table from a backup, or run the Orderwright version that wrote the event"
+    return Finding.fail("events", why, fix=fix, promise="P4")
 
 
 def _streams(broken: Sequence[str]) -> Finding:
     if broken:
         why = f"event versions are missing or duplicated in {', '.join(map(decode_id, broken))}"
         fix = "the events table was modified manually: restore it from a backup"
-        return Finding(check="streams", state="fail", why=why, fix=fix, promise="P15")
-    return Finding(check="streams", state="ok", why="no event stream has gaps in its version numbers", promise="P15")
+        return Finding.fail("streams", why, fix=fix, promise="P15")
+    return Finding.ok("streams", "no event stream has gaps in its version numbers", promise="P15")
 
 
 def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
@@ -88,8 +84,8 @@ def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
             f"put the order on hold with `orderwright orders hold {order_id}`, and ask the carrier which "
             "parcel has this number"
         )
-        return Finding(check="tracking numbers", state="warn", why=why, fix=fix)
-    return Finding(check="tracking numbers", state="ok", why="no duplicates")
+        return Finding.warn("tracking numbers", why, fix=fix)
+    return Finding.ok("tracking numbers", "no duplicates")
 
 
 def _stock(store: EventReader, on_progress: Progress) -> Finding:
@@ -99,26 +95,18 @@ def _stock(store: EventReader, on_progress: Progress) -> Finding:
             f"the stock records do not match the orders ({1 + sum(1 for _ in differences)} differences); the "
             f"first difference is {first.kind} {first.subject}"
         )
-        return Finding(
-            check="stock", state="fail", why=why, fix="list the differences with `orderwright reconcile`", promise="P11"
-        )
-    return Finding(
-        check="stock", state="ok", why="the stock allocated to each parcel matches the parcel's contents", promise="P11"
-    )
+        return Finding.fail("stock", why, fix="list the differences with `orderwright reconcile`", promise="P11")
+    return Finding.ok("stock", "the stock allocated to each parcel matches the parcel's contents", promise="P11")
 
 
 def _read_models(differences: Sequence[Difference]) -> Finding:
     if differences:
         names = ", ".join(sorted({difference.projection for difference in differences}))
         fix = f"rebuild the read models with `orderwright replay {names.replace(',', '')}`"
-        return Finding(
-            check="read models",
-            state="fail",
-            why=f"read models do not match the events: rows differ in {names}",
-            fix=fix,
-            promise="P19",
+        return Finding.fail(
+            "read models", f"read models do not match the events: rows differ in {names}", fix=fix, promise="P19"
         )
-    return Finding(check="read models", state="ok", why="all read model rows match the events", promise="P19")
+    return Finding.ok("read models", "all read model rows match the events", promise="P19")
 
 
 def examine_snapshots(stock: Snapshots) -> Finding:
@@ -126,8 +114,8 @@ def examine_snapshots(stock: Snapshots) -> Finding:
     if stream := next(_mismatched_streams(stock), None):
         why = f"the snapshot of {stream} does not match its events"
         fix = "run `TRUNCATE stock_snapshots;` in PostgreSQL, then restart the workers, which rebuild the snapshots"
-        return Finding(check="stock snapshots", state="fail", why=why, fix=fix, promise="P11")
-    return Finding(check="stock snapshots", state="ok", why="all stock snapshots match their events", promise="P11")
+        return Finding.fail("stock snapshots", why, fix=fix, promise="P11")
+    return Finding.ok("stock snapshots", "all stock snapshots match their events", promise="P11")
 
 
 def _mismatched_streams(stock: Snapshots) -> Iterator[str]:

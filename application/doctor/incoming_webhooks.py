@@ -1,47 +1,28 @@
 """Health checks that report incoming webhooks whose processing is pending or has failed."""
 
 from collections.abc import Iterator
-from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.incoming_webhooks import WebhookCounts
 
 
-class InboxStatus(Protocol):
-    """Statistics of the webhook inbox."""
-
-    def counts(self) -> WebhookCounts: ...
-
-
-def examine(inbox: InboxStatus) -> Iterator[Finding]:
+def examine(stats: WebhookCounts) -> Iterator[Finding]:
     """Check the inbox. Yields nothing if it holds no webhooks."""
-    stats = inbox.counts()
     if stats.polling_fails_since:
         why = f"polling the payment provider's events has failed since {stats.polling_fails_since:%Y-%m-%d %H:%M} UTC"
-        yield Finding(
-            check="provider events",
-            state="warn",
-            why=why,
-            fix="check the worker's log and the payment provider's API key",
-        )
+        yield Finding.warn("provider events", why, fix="check the worker's log and the payment provider's API key")
     if stats.newest is None:
         return
     if stats.waiting:
         why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
-        yield Finding(
-            check="hints",
-            state="warn",
-            why=why,
-            fix="make sure that `orderwright web --serve webhooks` is running, and check its log",
+        yield Finding.warn(
+            "hints", why, fix="make sure that `orderwright web --serve webhooks` is running, and check its log"
         )
     elif stats.abandoned:
         why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
-        yield Finding(
-            check="hints",
-            state="warn",
-            why=why,
-            fix="review the failed webhooks in the dashboard or logs of the service that sent them",
+        yield Finding.warn(
+            "hints", why, fix="review the failed webhooks in the dashboard or logs of the service that sent them"
         )
     else:
         why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
-        yield Finding(check="hints", state="ok", why=why)
+        yield Finding.ok("hints", why)

@@ -6,14 +6,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
 from orderwright.application.diagnostics.schema_defects import SchemaDefect, advise, summarize, summarize_migrations
-from orderwright.application.doctor.findings import Finding, State
-from orderwright.application.ports.health_queries import (
-    BrokerStatus,
-    PoolerStatus,
-    ServerDiagnosis,
-    ServiceHealth,
-    SimulatedServices,
-)
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports import health_queries
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
@@ -32,7 +26,7 @@ class ServiceProbe(Protocol):
     @property
     def gateway_services(self) -> Sequence[str]: ...
     def gateway_error(self) -> str | None: ...
-    def check_services(self) -> Iterable[ServiceHealth]: ...
+    def check_services(self) -> Iterable[health_queries.ServiceHealth]: ...
 
 
 def python() -> Finding:
@@ -45,7 +39,7 @@ def required_settings(missing: Sequence[str]) -> Iterator[Finding]:
     """List all missing settings in one finding. It only warns, because `doctor` may lack the workers' settings."""
     if missing:
         fix = "add them to the settings file (docs/reference/settings.md), or create one with `orderwright init`"
-        yield Finding(check="required settings", state="warn", why=f"missing: {'; '.join(missing)}", fix=fix)
+        yield Finding.warn("required settings", f"missing: {'; '.join(missing)}", fix=fix)
 
 
 def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
@@ -61,25 +55,24 @@ def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]
         yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
         if service.warning:
             advice = "give the API key access to these resources in the provider's dashboard"
-            yield Finding(check=f"{service.name} permissions", state="warn", why=service.warning, fix=advice)
+            yield Finding.warn(f"{service.name} permissions", service.warning, fix=advice)
 
 
-def simulated_services(services: SimulatedServices) -> Finding:
+def simulated_services(services: health_queries.SimulatedServices) -> Finding:
     """Name the simulated services, and fail if they could act on a live provider or a real shop."""
     check = "simulated services"
     why = ", ".join(services.simulated) or "none"
     if services.forbidden:
         forbidden = ", ".join(services.forbidden)
         live = " and ".join(services.live_connections)
-        return Finding(
-            check=check,
-            state="fail",
-            why=f"{why}; invented payments or parcels must not be combined with {live}",
+        return Finding.fail(
+            check,
+            f"{why}; invented payments or parcels must not be combined with {live}",
             fix=f"use a real service for {forbidden}, or accept the risk and add {forbidden} to `allow_simulated`",
         )
     if services.unknown:
         why += f"; not configured or not answering: {', '.join(services.unknown)}"
-    return Finding(check=check, state="ok", why=why)
+    return Finding.ok(check, why)
 
 
 def _strip_credentials(choice: str) -> str:
@@ -89,47 +82,41 @@ def _strip_credentials(choice: str) -> str:
 
 def _gateway(health: ServiceProbe, url: str | None) -> Finding:
     if not url:
-        return Finding(
-            check="gateway",
-            state="warn",
-            why="the setting gateway_url is not set, so no worker can start with this configuration",
+        return Finding.warn(
+            "gateway",
+            "the setting gateway_url is not set, so no worker can start with this configuration",
             fix="set the required settings above, or ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
     error = health.gateway_error()
     if error:
-        return Finding(check="gateway", state="fail", why=error, fix=f"start the service at {url}")
-    return Finding(check="gateway", state="ok", why=url)
+        return Finding.fail("gateway", error, fix=f"start the service at {url}")
+    return Finding.ok("gateway", url)
 
 
 def database(
-    diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, embedded: bool, durable_storage: bool = False
+    diagnosis: health_queries.ServerDiagnosis,
+    pooler: Callable[[], health_queries.PoolerStatus],
+    *,
+    embedded: bool,
+    durable_storage: bool = False,
 ) -> Iterator[Finding]:
     """Check the PostgreSQL version, role, connection pooler and durability settings."""
     server = diagnosis.server()
     kind = "embedded" if embedded else "external"
-    supported = server.version_number >= MIN_POSTGRES
-    yield Finding(
-        check="database",
-        state="ok" if supported else "fail",
-        why=f"PostgreSQL {server.version} ({kind})",
-        fix="" if supported else "upgrade to PostgreSQL 14 or newer",
-    )
+    why = f"PostgreSQL {server.version} ({kind})"
+    if server.version_number >= MIN_POSTGRES:
+        yield Finding.ok("database", why)
+    else:
+        yield Finding.fail("database", why, fix="upgrade to PostgreSQL 14 or newer")
     if server.is_standby:
-        yield Finding(
-            check="database",
-            state="fail",
-            why="the server is a read-only standby",
-            fix="point DATABASE_URL at the primary",
-        )
+        yield Finding.fail("database", "the server is a read-only standby", fix="point DATABASE_URL at the primary")
     yield from _pooler(pooler())
     for name, value in server.durability(durable_storage=durable_storage).items():
-        state: State = "fail" if value == "off" else "ok"
-        fix = (
-            f"turn the setting on in PostgreSQL with `ALTER SYSTEM SET {name} = on; SELECT pg_reload_conf();`"
-            if value == "off"
-            else ""
-        )
-        yield Finding(check=name, state=state, why=value, fix=fix, promise="P5")
+        if value == "off":
+            fix = f"turn the setting on in PostgreSQL with `ALTER SYSTEM SET {name} = on; SELECT pg_reload_conf();`"
+            yield Finding.fail(name, value, fix=fix, promise="P5")
+        else:
+            yield Finding.ok(name, value, promise="P5")
 
 
 def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: float) -> Iterator[Finding]:
@@ -138,27 +125,24 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
     try:
         status = lag()
     except StoreUnavailable as error:
-        yield Finding(check="replica", state="warn", why=str(error), fix=fix)
+        yield Finding.warn("replica", str(error), fix=fix)
         return
     if status is None:
         return
     is_standby, lag_s = status
     if not is_standby:
         why = "the server at replica_url is not a standby"
-        yield Finding(
-            check="replica",
-            state="warn",
-            why=why,
-            fix="set ORDERWRIGHT_REPLICA_URL to the URL of a PostgreSQL standby, or unset the variable",
+        yield Finding.warn(
+            "replica", why, fix="set ORDERWRIGHT_REPLICA_URL to the URL of a PostgreSQL standby, or unset the variable"
         )
     elif lag_s is None or lag_s > max_lag_s:
         why = "the replica has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
-        yield Finding(check="replica", state="warn", why=why, fix=fix)
+        yield Finding.warn("replica", why, fix=fix)
     else:
-        yield Finding(check="replica", state="ok", why=f"{lag_s:.1f} s behind")
+        yield Finding.ok("replica", f"{lag_s:.1f} s behind")
 
 
-def _pooler(status: PoolerStatus) -> Iterator[Finding]:
+def _pooler(status: health_queries.PoolerStatus) -> Iterator[Finding]:
     match status:
         case "in the way":
             why = (
@@ -166,33 +150,29 @@ def _pooler(status: PoolerStatus) -> Iterator[Finding]:
                 "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
                 "until its lease expires"
             )
-            yield Finding(
-                check="pooler",
-                state="warn",
-                why=why,
-                fix="set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler",
+            yield Finding.warn(
+                "pooler", why, fix="set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
             )
         case "passed by":
-            yield Finding(check="pooler", state="ok", why="the direct_url setting bypasses the connection pooler")
+            yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
         case "none":
             pass
 
 
-def migrations(pending: Sequence[str], diagnosis: ServerDiagnosis) -> Iterator[Finding]:
+def migrations(pending: Sequence[str], diagnosis: health_queries.ServerDiagnosis) -> Iterator[Finding]:
     """Check for pending migrations and for processes that run an older release."""
     if pending:
-        yield Finding(
-            check="migrations",
-            state="fail",
-            why=f"the database lacks {summarize_migrations(pending)}",
+        yield Finding.fail(
+            "migrations",
+            f"the database lacks {summarize_migrations(pending)}",
             fix="apply the migrations with `orderwright migrate up`",
         )
         return
-    yield Finding(check="migrations", state="ok", why="up to date")
-    yield Finding(check="pgmq", state="ok", why=diagnosis.pgmq())
+    yield Finding.ok("migrations", "up to date")
+    yield Finding.ok("pgmq", diagnosis.pgmq())
     if older := diagnosis.older_processes():
         why = f"these processes are running an older release: {', '.join(older)}"
-        yield Finding(check="processes", state="warn", why=why, fix="restart them (docs/operations/upgrade.md)")
+        yield Finding.warn("processes", why, fix="restart them (docs/operations/upgrade.md)")
 
 
 def schema(defects: Sequence[SchemaDefect]) -> Iterator[Finding]:
@@ -201,13 +181,13 @@ def schema(defects: Sequence[SchemaDefect]) -> Iterator[Finding]:
     Defects that the operator can repair in place have their own check name, because the later checks can still run.
     """
     if not defects:
-        yield Finding(check="schema", state="ok", why="complete")
+        yield Finding.ok("schema", "complete")
         return
     check = "schema repairs" if all(defect.repair for defect in defects) else "schema"
-    yield Finding(check=check, state="fail", why=summarize(defects), fix=" ".join(advise(defects)))
+    yield Finding.fail(check, summarize(defects), fix=" ".join(advise(defects)))
 
 
-def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
+def broker(status: health_queries.BrokerStatus, kind: str) -> Iterator[Finding]:
     """Check that the broker connection is secure and that all queues exist and have no large backlog."""
     yield from _connection_security(status)
     depths = status.depths()
@@ -215,38 +195,33 @@ def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
     full = [f"{queue} holds {depth} messages" for queue, depth in depths.items() if (depth or 0) > MAX_QUEUE_DEPTH]
     waiting = sum(depth or 0 for depth in depths.values())
     if full:
-        yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
+        yield Finding.warn("broker", f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
         why = f"{kind}: {len(missing)} queues do not exist yet"
-        yield Finding(
-            check="broker",
-            state="warn",
-            why=why,
+        yield Finding.warn(
+            "broker",
+            why,
             fix="start an Orderwright process, such as `orderwright relay`; the process creates the missing "
             "queues at startup",
         )
     else:
-        yield Finding(check="broker", state="ok", why=f"{kind}: {len(depths)} queues, {waiting} messages")
+        yield Finding.ok("broker", f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths[DEAD_QUEUE]:
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
-        yield Finding(
-            check="dead messages",
-            state="warn",
-            why=why,
-            fix="start `orderwright dlq-consumer` to store these messages as dead letters",
+        yield Finding.warn(
+            "dead messages", why, fix="start `orderwright dlq-consumer` to store these messages as dead letters"
         )
 
 
-def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
+def _connection_security(status: health_queries.BrokerStatus) -> Iterator[Finding]:
     if exposed := status.unencrypted_hosts():
         why = f"orders and the broker password are sent unencrypted to {', '.join(exposed)}"
-        yield Finding(check="broker transport", state="warn", why=why, fix="use amqps:// (docs/operations/rabbitmq.md)")
+        yield Finding.warn("broker transport", why, fix="use amqps:// (docs/operations/rabbitmq.md)")
     if guests := status.guest_hosts():
         why = f"Orderwright uses the default guest account at {', '.join(guests)}"
-        yield Finding(
-            check="broker user",
-            state="warn",
-            why=why,
+        yield Finding.warn(
+            "broker user",
+            why,
             fix="create one broker user per process type with `orderwright broker definitions --passwords FILE`",
         )
 
@@ -257,9 +232,9 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
     for status in statuses:
         name = f"projection {status.name}"
         if status.state == "stopped":
-            yield Finding(check=name, state="fail", why=status.reason, fix=_fix_for_stopped(status))
+            yield Finding.fail(name, status.reason, fix=_fix_for_stopped(status))
         elif status.name in without_projector:
-            yield Finding(check=name, state="warn", why=NO_PROJECTOR, fix=RESTART_ADVICE)
+            yield Finding.warn(name, NO_PROJECTOR, fix=RESTART_ADVICE)
         elif status.lag_s > MAX_LAG_S and status.wanted is not None:
             why = (
                 f"{status.lag_s:.0f} s behind while changing from {status.partitions} to {status.wanted} partitions "
@@ -269,16 +244,13 @@ def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Itera
                 "make sure that `orderwright projector` is running; to cancel the change, run "
                 f"`orderwright projections partition {status.partitions} {status.name}`"
             )
-            yield Finding(check=name, state="warn", why=why, fix=fix)
+            yield Finding.warn(name, why, fix=fix)
         elif status.lag_s > MAX_LAG_S:
             why = f"the read model is {status.lag_events} events and {status.lag_s:.0f} s behind the event log"
-            yield Finding(check=name, state="warn", why=why, fix="make sure that `orderwright projector` is running")
+            yield Finding.warn(name, why, fix="make sure that `orderwright projector` is running")
         else:
-            yield Finding(
-                check=name,
-                state="ok",
-                why=f"at {status.position} of {status.head}{_partition_suffix(status.partitions)}",
-            )
+            partitions = f", in {status.partitions} partitions" if status.partitions > 1 else ""
+            yield Finding.ok(name, f"at {status.position} of {status.head}{partitions}")
 
 
 def _fix_for_stopped(status: ProjectionStatus) -> str:
@@ -287,7 +259,3 @@ def _fix_for_stopped(status: ProjectionStatus) -> str:
     if status.traceback:
         return f"fix the handler and restart the projector; see `orderwright projections status {status.name}`"
     return f"restart the projector with version {status.version} of {status.name}"
-
-
-def _partition_suffix(partitions: int) -> str:
-    return f", in {partitions} partitions" if partitions > 1 else ""

@@ -30,28 +30,22 @@ def examine(
 def _processes(names: Sequence[str]) -> Finding:
     """List the running workers, relays and projectors."""
     more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
-    return Finding(check="processes", state="ok", why=f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
+    return Finding.ok("processes", f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
 
 
 def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]:
     jobs = diagnosis.job_counts(unblocked)
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
-    yield Finding(check="work list", state="ok", why=why)
+    yield Finding.ok("work list", why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
-        yield Finding(check="oldest run", state="warn", why=why, fix="start a worker with `orderwright worker`")
+        yield Finding.warn("oldest run", why, fix="start a worker with `orderwright worker`")
     if jobs.unfunded:
-        yield Finding(
-            check="carrier wallet",
-            state="fail",
-            why=f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}",
+        yield Finding.fail(
+            "carrier wallet",
+            f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}",
             fix="add funds to the wallet; the workers then buy the labels within minutes",
         )
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
-        yield Finding(
-            check="orphans",
-            state="warn",
-            why=why,
-            fix="start `orderwright relay`, which returns these jobs to the queue",
-        )
+        yield Finding.warn("orphans", why, fix="start `orderwright relay`, which returns these jobs to the queue")

@@ -20,8 +20,8 @@ def examine(outbox: "Outbox | None") -> Iterator[Finding]:
     pending, age = outbox.backlog()
     why = f"pending orders: {pending}"
     if age <= MAX_WAIT:
-        yield Finding(check="outbox", state="ok", why=why)
+        yield Finding.ok("outbox", why)
     else:
         why += f"; the oldest has waited {age.total_seconds():.0f} s"
         fix = "run `orderwright intake` with `outbox_url` set, and check its log and the `intake_open` setting"
-        yield Finding(check="outbox", state="fail", why=why, fix=fix)
+        yield Finding.fail("outbox", why, fix=fix)

@@ -15,11 +15,11 @@ MAX_LAG_S = 300.0
 def examine(endpoints: Sequence[EndpointStatus]) -> Iterator[Finding]:
     """Yield one finding, or none without endpoints. The dead-letter check reports deliveries that failed."""
     if problems := [problem for endpoint in endpoints if (problem := _problem(endpoint))]:
-        yield Finding(check=CHECK, state="warn", why="; ".join(why for why, _ in problems), fix=problems[0][1])
+        yield Finding.warn(CHECK, "; ".join(why for why, _ in problems), fix=problems[0][1])
     elif endpoints:
         enabled, pending = sum(each.enabled for each in endpoints), sum(each.pending for each in endpoints)
         why = f"{enabled} of {len(endpoints)} endpoints enabled, {pending} deliveries pending"
-        yield Finding(check=CHECK, state="ok", why=why)
+        yield Finding.ok(CHECK, why)
 
 
 def _problem(endpoint: EndpointStatus) -> tuple[str, str] | None:

@@ -28,17 +28,16 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
     if load.notify_queue > MAX_NOTIFY_QUEUE_USAGE:
         why = f"the server's notification queue is {load.notify_queue:.0%} full; commits fail at 100%"
         fix = "terminate the LISTEN session that is not consuming notifications (see pg_stat_activity)"
-        yield Finding(check="notifications", state="warn", why=why, fix=fix)
+        yield Finding.warn("notifications", why, fix=fix)
 
 
 def _append_only(*, guarded: bool) -> Finding:
     if guarded:
         why = "the events table rejects UPDATE, DELETE and TRUNCATE"
-        return Finding(check="append-only", state="ok", why=why, promise="P41")
-    return Finding(
-        check="append-only",
-        state="fail",
-        why="the trigger that makes events append-only is missing or disabled",
+        return Finding.ok("append-only", why, promise="P41")
+    return Finding.fail(
+        "append-only",
+        "the trigger that makes events append-only is missing or disabled",
         fix="enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`",
         promise="P41",
     )
@@ -53,9 +52,9 @@ def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
             "give each process type its own database login with `orderwright migrate grants` "
             "(docs/operations/postgres.md)"
         )
-        return Finding(check="event rights", state="warn", why=why, fix=fix, promise="P41")
+        return Finding.warn("event rights", why, fix=fix, promise="P41")
     why = "connected logins can append events but not modify them"
-    return Finding(check="event rights", state="ok", why=why, promise="P41")
+    return Finding.ok("event rights", why, promise="P41")
 
 
 def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
@@ -77,8 +76,8 @@ def _prepared_transactions(load: ServerLoad) -> Finding:
             "list them with `SELECT gid FROM pg_prepared_xacts;`, then end each with `COMMIT PREPARED` or "
             "`ROLLBACK PREPARED`"
         )
-        return Finding(check="prepared transactions", state="warn", why=why, fix=fix, promise="P16")
-    return Finding(check="prepared transactions", state="ok", why="none", promise="P16")
+        return Finding.warn("prepared transactions", why, fix=fix, promise="P16")
+    return Finding.ok("prepared transactions", "none", promise="P16")
 
 
 def _long_transactions(load: ServerLoad) -> Finding:
@@ -88,17 +87,13 @@ def _long_transactions(load: ServerLoad) -> Finding:
             "vacuum cannot remove dead rows"
         )
         fix = f"end that database session with `SELECT pg_terminate_backend({load.oldest_pid});`"
-        return Finding(check="long transactions", state="warn", why=why, fix=fix)
-    return Finding(
-        check="long transactions",
-        state="ok",
-        why=f"the oldest open transaction is {load.oldest_transaction_s:.0f} s old",
-    )
+        return Finding.warn("long transactions", why, fix=fix)
+    return Finding.ok("long transactions", f"the oldest open transaction is {load.oldest_transaction_s:.0f} s old")
 
 
 def _connections(load: ServerLoad) -> Finding:
     why = f"{load.connections} of {load.max_connections} connections are in use"
     if load.connections > MAX_CONNECTION_USAGE * load.max_connections:
         fix = "raise max_connections, or run fewer processes"
-        return Finding(check="connections", state="warn", why=why, fix=fix)
-    return Finding(check="connections", state="ok", why=why)
+        return Finding.warn("connections", why, fix=fix)
+    return Finding.ok("connections", why)

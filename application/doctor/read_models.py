@@ -25,10 +25,8 @@ def examine(store: EventReader, models: ReadModels, statuses: Iterable[Projectio
     if mismatched:
         why = f"the read model does not match the events for {', '.join(mismatched[:3])}"
         fix = "rebuild the read models with `orderwright replay order_summary stock_levels`"
-        return Finding(check=CHECK, state="fail", why=why, fix=fix, promise="P19")
-    return Finding(
-        check=CHECK, state="ok", why="the read model rows of recently changed orders match their events", promise="P19"
-    )
+        return Finding.fail(CHECK, why, fix=fix, promise="P19")
+    return Finding.ok(CHECK, "the read model rows of recently changed orders match their events", promise="P19")
 
 
 def _recently_changed(store: EventReader) -> list[str]:

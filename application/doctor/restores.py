@@ -17,7 +17,7 @@ def examine(restore: Restore | None, now: datetime) -> Iterator[Finding]:
         return
     why = f"the database was restored or failed over at {format_time(restore.at)}"
     if restore.at - restore.since <= LONGEST_FAILOVER:
-        yield Finding(check="restore", state="ok", why=f"{why}; if it may have lost commits, run `orderwright recover`")
+        yield Finding.ok("restore", f"{why}; if it may have lost commits, run `orderwright recover`")
     else:
         why += f", and has no record of the time since {format_time(restore.since)}"
-        yield Finding(check="restore", state="warn", why=why, fix="run `orderwright recover`, unless nothing was lost")
+        yield Finding.warn("restore", why, fix="run `orderwright recover`, unless nothing was lost")

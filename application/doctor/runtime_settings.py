@@ -45,7 +45,7 @@ def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
     except CommandRefused as error:
         why = f"settings version {current.version} is not supported by this release: {error.reason}"
         fix = "upgrade Orderwright, or run `orderwright settings rollback VERSION --reason ...`"
-        yield Finding(check="settings", state="fail", why=why, fix=fix)
+        yield Finding.fail("settings", why, fix=fix)
         return
     yield from _pauses(effective, editor.origins(current))
     yield _outdated_processes(
@@ -68,18 +68,18 @@ def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool)
             else f"reapply the lost changes until the stored version is newer than this host's, or remove {path} "
             "(the cached settings) and restart Orderwright"
         )
-        yield Finding(check="lost settings", state="fail", why=why, fix=fix)
+        yield Finding.fail("lost settings", why, fix=fix)
 
 
 def _pauses(effective: EffectiveSettings, origins: dict[str, Change]) -> Iterator[Finding]:
     if effective.paused:
         why = f"{', '.join(sorted(effective.paused))}: paused {_attribution(origins['paused'])}"
         fix = "resume the steps with `orderwright settings unset paused --reason ...`"
-        yield Finding(check="paused steps", state="warn", why=why, fix=fix)
+        yield Finding.warn("paused steps", why, fix=fix)
     if not effective.intake_open:
         why = f"not accepting new orders: closed {_attribution(origins['intake_open'])}"
         fix = "accept orders again with `orderwright settings unset intake_open --reason ...`"
-        yield Finding(check="intake", state="warn", why=why, fix=fix)
+        yield Finding.warn("intake", why, fix=fix)
 
 
 def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
@@ -89,16 +89,11 @@ def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
             f"{sum(behind.values())} processes have not loaded version {version} of the settings; the oldest "
             f"version in use is {min(behind)}"
         )
-        return Finding(
-            check="settings",
-            state="warn",
-            why=why,
-            fix="if this persists, restart the outdated processes and check their logs",
+        return Finding.warn(
+            "settings", why, fix="if this persists, restart the outdated processes and check their logs"
         )
-    return Finding(
-        check="settings",
-        state="ok",
-        why=f"version {version}" if version else "no setting has been changed with `orderwright settings set`",
+    return Finding.ok(
+        "settings", f"version {version}" if version else "no setting has been changed with `orderwright settings set`"
     )
 
 

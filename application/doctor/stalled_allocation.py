@@ -20,9 +20,9 @@ def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> I
     """
     if stalled := find_stall(diagnosis, live):
         fix = f"run `{stalled.fix}`" if stalled.is_command else stalled.fix
-        yield Finding(check="planning", state="warn", why=stalled.why, fix=fix)
+        yield Finding.warn("planning", stalled.why, fix=fix)
     else:
-        yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
+        yield Finding.ok("planning", "stock allocation is not stalled")
 
 
 def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Stall | None:

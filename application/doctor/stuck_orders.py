@@ -5,11 +5,12 @@ orders that have no job in the queue. A full scan reads the events of every orde
 only some of their jobs.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders
+from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
@@ -18,7 +19,6 @@ from orderwright.domain.process import Policy
 MAX_CANDIDATES = 1000
 MAX_LISTED = 5
 RECENT_LIMIT = 50_000
-Progress = Callable[[int, int], object]
 
 
 def examine(
@@ -31,7 +31,7 @@ def examine(
         yield _missing_jobs("orders", lost, promise="P26")
     else:
         why = "no order is stuck unnoticed: every order is closed or has a job, a hold or a dead letter"
-        yield Finding(check="orders", state="ok", why=why, promise="P26")
+        yield Finding.ok("orders", why, promise="P26")
     yield _open_authorizations(diagnosis, None if verify_all else RECENT_LIMIT)
     yield _stale_tracking(diagnosis.stalled_parcels(MAX_LISTED + 1, silence_s))
     if late := diagnosis.late_picks(MAX_LISTED + 1):
@@ -47,19 +47,14 @@ def audit_all(
     if lost:
         yield _missing_jobs("audit", lost, promise="P3")
     else:
-        yield Finding(check="audit", state="ok", why="no jobs are missing from the job queue", promise="P3")
+        yield Finding.ok("audit", "no jobs are missing from the job queue", promise="P3")
 
 
 def _missing_jobs(check: str, lost: Sequence[StuckOrder], *, promise: str) -> Finding:
+    listed = _format_orders([order.order_id for order in lost])
+    why = f"these orders are stuck because a job is missing from the job queue: {listed}"
     fix = "list the missing jobs with `orderwright jobs audit`, then recreate them with `orderwright jobs rebuild`"
-    return Finding(
-        check=check,
-        state="fail",
-        why="these orders are stuck because a job is missing from the job queue: "
-        f"{_format_orders([order.order_id for order in lost])}",
-        fix=fix,
-        promise=promise,
-    )
+    return Finding.fail(check, why, fix=fix, promise=promise)
 
 
 def _format_orders(order_ids: Sequence[str]) -> str:
@@ -69,7 +64,7 @@ def _format_orders(order_ids: Sequence[str]) -> str:
 
 def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
     if not silent:
-        return Finding(check="parcels under way", state="ok", why="all shipments have recent tracking updates")
+        return Finding.ok("parcels under way", "all shipments have recent tracking updates")
     order_id, number, _ = silent[0]
     listed = ", ".join(
         f"{decode_id(order)} parcel {parcel} ({tracking})" for order, parcel, tracking in silent[:MAX_LISTED]
@@ -79,23 +74,17 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
         "ask the carrier, then record the answer with `orderwright orders parcel "
         f"{shell_quote_id(order_id)} {number} lost` (or `returned` or `delivered`)"
     )
-    return Finding(check="parcels under way", state="warn", why=why, fix=fix)
+    return Finding.warn("parcels under way", why, fix=fix)
 
 
 def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
-    why = f"overdue at the warehouse: {_format_parcels(picks)}"
-    return Finding(
-        check="late parcels",
-        state="warn",
-        why=why,
-        fix="list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
-        "parcels that customers have not collected",
+    listed = ", ".join(f"{decode_id(order)} parcel {number}" for order, number, _ in picks[:MAX_LISTED])
+    why = f"overdue at the warehouse: {listed}" + (" and more" if len(picks) > MAX_LISTED else "")
+    fix = (
+        "list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
+        "parcels that customers have not collected"
     )
-
-
-def _format_parcels(parcels: Sequence[tuple[str, int, str]]) -> str:
-    listed = ", ".join(f"{decode_id(order)} parcel {number}" for order, number, _ in parcels[:MAX_LISTED])
-    return listed + (" and more" if len(parcels) > MAX_LISTED else "")
+    return Finding.warn("late parcels", why, fix=fix)
 
 
 def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Finding:
@@ -108,19 +97,13 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
             f"find the payment with `orderwright orders show {shell_quote_id(owed[0].order_id)} --json`, then "
             "void the authorization at the gateway"
         )
-        return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
+        return Finding.fail("held money", why, fix=fix, promise="P12")
     if held:
         why = (
             f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; the "
             f"authorization expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
-        return Finding(
-            check="held money",
-            state="warn",
-            why=why,
-            fix="ask the payment provider to release the authorized amount",
-            promise="P12",
+        return Finding.warn(
+            "held money", why, fix="ask the payment provider to release the authorized amount", promise="P12"
         )
-    return Finding(
-        check="held money", state="ok", why="no closed order has an open payment authorization", promise="P12"
-    )
+    return Finding.ok("held money", "no closed order has an open payment authorization", promise="P12")

@@ -8,7 +8,6 @@ The worker splits a batch if it must load many uncached SKUs or if a transaction
 first orders finish sooner, and the worker releases its locks sooner.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
@@ -18,6 +17,7 @@ from typing import Protocol
 from msgspec.structs import replace
 
 from orderwright.application.diagnostics.failpoints import reach
+from orderwright.application.engine.job_queue_repair import read_histories
 from orderwright.application.engine.order_runner import (
     AdvanceResult,
     Inputs,
@@ -50,7 +50,7 @@ from orderwright.domain.process.recovery import stock_to_record
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.process.stock.promise_dates import PromiseRules
-from orderwright.domain.streams import category_of, require_order_id, stock_stream, warehouse_and_sku
+from orderwright.domain.streams import category_of, stock_stream, warehouse_and_sku
 
 MAX_UNCACHED_STREAMS = 200
 MAX_PART_SIZE = 10_000
@@ -160,12 +160,8 @@ class BatchProcessor:
         if not order_ids:
             return
         reach("before_load")
-        events: dict[str, list[RecordedEvent]] = defaultdict(list)
-        for recorded in self.store.read_orders(order_ids):
-            events[require_order_id(recorded.stream)].append(recorded)
-        for order_id in order_ids:
-            traceparent = _traceparent_of(events[order_id])
-            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy, traceparent)
+        for order_id, events in read_histories(self.store, order_ids).items():
+            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events), self.policy, _traceparent_of(events))
 
     def _dates_for_delay_emails(self, inputs: Mapping[str, Inputs]) -> dict[str, date | None]:
         jobs = [

@@ -9,13 +9,12 @@ recreates a job that has just finished, a worker discards the duplicate job.
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import groupby
 from typing import Protocol
 
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.application.engine.order_runner import empty_view
-from orderwright.application.feed.reader import LogReader
-from orderwright.application.ports.store import EventReader
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.feed.reader import LogReader, Progress
+from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes
 from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
@@ -25,7 +24,8 @@ from orderwright.domain.streams import require_order_id
 
 PAGE = 500
 
-Progress = Callable[[int, int], object]
+FindMissing = Callable[[Iterable[JobKey]], Sequence[JobKey]]
+"""Returns those of the jobs that have no row in the job queue."""
 
 
 class JobQueueStore(EventReader, Protocol):
@@ -64,11 +64,7 @@ def rebuild_job_queue(
 
 
 def audit(
-    store: EventReader,
-    policy: Policy,
-    missing: Callable[[Iterable[JobKey]], Sequence[JobKey]],
-    *,
-    on_progress: Progress = lambda _done, _total: None,
+    store: EventReader, policy: Policy, missing: FindMissing, *, on_progress: Progress = lambda _done, _total: None
 ) -> Iterator[StuckOrder]:
     """Yield open orders that have no jobs or lack a queue row. Check each twice, because it may have just advanced."""
     for views in iter_orders(store, on_progress):
@@ -78,10 +74,7 @@ def audit(
 
 
 def find_stuck_orders(
-    store: EventReader,
-    policy: Policy,
-    missing: Callable[[Iterable[JobKey]], Sequence[JobKey]],
-    order_ids: Sequence[str],
+    store: EventReader, policy: Policy, missing: FindMissing, order_ids: Sequence[str]
 ) -> Iterable[StuckOrder]:
     """Reload these orders and return those that are stuck."""
     return _find_stuck(read_views(store, order_ids), policy, missing).values()
@@ -100,11 +93,15 @@ def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[Orde
 
 def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:
     """Load the current state of these orders."""
-    views = {order_id: empty_view(order_id) for order_id in order_ids}
-    for stream, stream_events in groupby(store.read_orders(order_ids), key=lambda recorded: recorded.stream):
-        order_id = require_order_id(stream)
-        views[order_id] = processes.extend(views[order_id], stream, [recorded.event for recorded in stream_events])
-    return list(views.values())
+    return [view_of(order_id, events) for order_id, events in read_histories(store, order_ids).items()]
+
+
+def read_histories(store: EventReader, order_ids: Sequence[str]) -> dict[str, list[RecordedEvent]]:
+    """Return the events of each order, in the sequence of `order_ids`. An order that does not exist has none."""
+    histories: dict[str, list[RecordedEvent]] = {order_id: [] for order_id in order_ids}
+    for recorded in store.read_orders(order_ids):
+        histories[require_order_id(recorded.stream)].append(recorded)
+    return histories
 
 
 def _expected_jobs(view: OrderView, policy: Policy) -> list[DesiredJob]:
@@ -113,9 +110,7 @@ def _expected_jobs(view: OrderView, policy: Policy) -> list[DesiredJob]:
     return [job for job in processes.react(view, policy) if job.key[1:] not in discarded]
 
 
-def _find_stuck(
-    views: Sequence[OrderView], policy: Policy, missing: Callable[[Iterable[JobKey]], Sequence[JobKey]]
-) -> dict[str, StuckOrder]:
+def _find_stuck(views: Sequence[OrderView], policy: Policy, missing: FindMissing) -> dict[str, StuckOrder]:
     stuck = {view.order_id: _explain_stuck(view, policy) for view in views if processes.is_stuck(view, policy)}
     required = [job.key for view in views for job in _expected_jobs(view, policy)]
     for key in missing(required):

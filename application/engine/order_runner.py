@@ -109,12 +109,6 @@ class AdvanceResult(Struct, frozen=True, kw_only=True):
     """The jobs that this worker started without claiming them from the job queue."""
 
 
-def unlimited_capacity(job: DesiredJob) -> bool:
-    """Report free capacity for every job."""
-    del job
-    return True
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunnerOptions:
     """Worker options for advancing orders.
@@ -128,7 +122,7 @@ class RunnerOptions:
     actor: str
     retry_decider: RetryDecider
     carry: bool = True
-    has_capacity: Callable[[DesiredJob], bool] = unlimited_capacity
+    has_capacity: Callable[[DesiredJob], bool] = lambda _job: True
 
 
 def failure_disposition(decision: Retry | GiveUp, job: Job) -> JobDisposition:

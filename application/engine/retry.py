@@ -17,7 +17,6 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from pathlib import PurePath
 from traceback import walk_tb
-from typing import Protocol
 
 from orderwright.domain import errors
 from orderwright.domain.process.core.jobs import Job, Step
@@ -78,12 +77,6 @@ class RetryPolicy:
         return job.attempts >= self.attempts or age_s > self.deadline_s
 
 
-class Retries(Protocol):
-    """Look up the retry policy of a step."""
-
-    def of(self, step: Step) -> RetryPolicy: ...
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryTable:
     """A default retry policy with overrides by step or external service."""
@@ -96,10 +89,7 @@ class RetryTable:
         return self.overrides.get(step) or self.overrides.get(DEPENDENCY.get(step, ""), self.default)
 
 
-def unlimited(dependency: str) -> bool:
-    """Allow every retry, as if there were no retry budget."""
-    del dependency
-    return True
+Retries = RetryPolicy | RetryTable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,7 +104,7 @@ class RetryDecider:
     random: Callable[[], float]
     unhealthy: frozenset[str] = frozenset()
     outliers: frozenset[tuple[str, str]] = frozenset()
-    may_retry: Callable[[str], bool] = unlimited
+    may_retry: Callable[[str], bool] = lambda _dependency: True
 
     def decide(self, error: Exception, job: Job, now: datetime) -> Retry | GiveUp:
         """Return when to retry the job, or `GiveUp` if it needs an operator."""

@@ -9,6 +9,7 @@ from collections import Counter, OrderedDict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.store import StockStore, Transaction
 from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import Ledger
@@ -52,8 +53,7 @@ class StockCache:
             stream for stream in set(streams).difference(uncached) if self._refreshed_at.get(stream, NEVER) < since
         ]:
             self._catch_up(stale)
-        for first in range(0, len(uncached), STREAMS_PER_READ):
-            chunk = uncached[first : first + STREAMS_PER_READ]
+        for chunk in batches(uncached, STREAMS_PER_READ):
             snapshots = self._store.snapshots(chunk)
             self._ledgers.update((stream, Ledger(*snapshots.get(stream, (None, 0)))) for stream in chunk)
             self._catch_up(chunk)

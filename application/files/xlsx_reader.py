@@ -72,16 +72,11 @@ class XlsxLines(TextLines):
     def _select(self, sheets: list[Any]) -> Any:  # noqa: ANN401 - openpyxl has no annotations
         visible = [sheet for sheet in sheets if sheet.sheet_state == "visible"]
         if not self._sheet:
-            self.notices = (
-                [
-                    (
-                        f"only the first sheet, {visible[0].title!r}, was read; to read another sheet, "
-                        "make it the first one or set `sheet` in a column mapping file"
-                    )
-                ]
-                if len(visible) > 1
-                else []
+            notice = (
+                f"only the first sheet, {visible[0].title!r}, was read; to read another sheet, "
+                "make it the first one or set `sheet` in a column mapping file"
             )
+            self.notices = [notice] if len(visible) > 1 else []
             return visible[0]
         for sheet in sheets:
             if sheet.title == self._sheet:

@@ -4,8 +4,8 @@ import os
 import stat
 from collections.abc import Iterable, Iterator
 from io import FileIO
-from itertools import islice
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.domain.errors import OrderwrightError
 
@@ -33,9 +33,8 @@ def open_source(name: str) -> FileIO:
 
 
 def number_lines(lines: Iterable[bytes], *, limit: int, batch_size: int) -> Iterator[list[NumberedLine]]:
-    """Number the lines and yield them in batches, dropping the content of lines over `limit` bytes."""
+    """Number the lines and return them in batches, dropping the content of lines over `limit` bytes."""
     numbered = (
         NumberedLine(number, raw if len(raw) <= limit + 1 else None) for number, raw in enumerate(lines, start=1)
     )
-    while batch := list(islice(numbered, batch_size)):
-        yield batch
+    return batches(numbered, batch_size)

@@ -27,13 +27,9 @@ class _Reply(BaseModel):
 
 def encode_outcome(outcome: Outcome) -> bytes:
     """Encode an outcome, for example as `{"order_id":"A","status":"accepted","errors":[]}`."""
-    match outcome:
-        case Accepted():
-            status = "accepted"
-        case AlreadyKnown():
-            status = "already_known"
-        case _:
-            return orjson.dumps({"order_id": outcome.order_id, "status": "refused", "errors": outcome.errors})
+    if isinstance(outcome, Refused):
+        return orjson.dumps({"order_id": outcome.order_id, "status": "refused", "errors": outcome.errors})
+    status = "accepted" if isinstance(outcome, Accepted) else "already_known"
     return orjson.dumps({"order_id": outcome.order_id, "status": status, "errors": []})
 
 

@@ -8,7 +8,7 @@ idempotent, so a user can submit the same file again after an interruption.
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from queue import Empty, Full, Queue
 from typing import Generic, Protocol, TypeVar, cast
@@ -181,21 +181,14 @@ class _Submitter:
 
 def _batches(source: Source | Iterable[bytes], encoding: str | None, size: int) -> Iterator[Sequence[NumberedLine]]:
     """Yield batches of at most `size` lines, without waiting for a slow source to fill a batch."""
-    for lines in _lines(source, encoding, size):
+    read = getattr(source, "read", None)
+    if read is None:
+        yield from number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=size)
+        return
+    chunks = iter(lambda: read(CHUNK) or b"", b"")
+    for lines in read_documents(as_utf8(chunks, encoding), limit=MAX_BYTES):
         for start in range(0, len(lines), size):
             yield lines[start : start + size]
-
-
-def _lines(source: Source | Iterable[bytes], encoding: str | None, size: int) -> Iterator[list[NumberedLine]]:
-    read = getattr(source, "read", None)
-    if read is not None:
-        return read_documents(as_utf8(_chunks(read), encoding), limit=MAX_BYTES)
-    return number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=size)
-
-
-def _chunks(read: Callable[[int], bytes | None]) -> Iterator[bytes]:
-    while chunk := read(CHUNK):
-        yield chunk
 
 
 def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
@@ -204,15 +197,11 @@ def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
         if line.raw is None:
             parsed.refused.append(RejectedLine(line=line.number, order_id=None, errors=_TOO_LONG))
         elif not line.raw.isspace() and line.raw:
-            _parse_line(parsed, line.number, line.raw)
+            try:
+                parsed.orders.append((line.number, parse_order(line.raw)))
+            except Refusal as refusal:
+                parsed.refused.append(RejectedLine(line=line.number, order_id=refusal.order_id, errors=refusal.errors))
     return parsed
-
-
-def _parse_line(parsed: _Parsed, number: int, raw: bytes) -> None:
-    try:
-        parsed.orders.append((number, parse_order(raw)))
-    except Refusal as refusal:
-        parsed.refused.append(RejectedLine(line=number, order_id=refusal.order_id, errors=refusal.errors))
 
 
 class _End:
@@ -228,9 +217,9 @@ class Prefetcher(Generic[T]):
     The thread is a daemon because it may block indefinitely on a read from a pipe or terminal.
     """
 
-    def __init__(self, items: Iterable[T], *, depth: int = 2) -> None:
+    def __init__(self, items: Iterable[T]) -> None:
         self._items = items
-        self._queue: Queue[T | _End] = Queue(maxsize=depth)
+        self._queue: Queue[T | _End] = Queue(maxsize=2)
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._produce, name="prefetch", daemon=True)
 
@@ -264,9 +253,7 @@ class Prefetcher(Generic[T]):
 
     def _put(self, item: T | _End) -> bool:
         while not self._closed.is_set():
-            try:
+            with suppress(Full):
                 self._queue.put(item, timeout=POLL_INTERVAL_S)
-            except Full:
-                continue
-            return True
+                return True
         return False

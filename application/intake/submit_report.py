@@ -1,8 +1,8 @@
 """The result of submitting an order file: counts, rejected lines and the exit code."""
 
 from collections import Counter
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from copy import copy
+from dataclasses import dataclass, field, fields
 from typing import Protocol
 
 import orjson
@@ -33,7 +33,7 @@ class RejectedLine:
         return orjson.dumps({"line": self.line, **id_field, "errors": self.errors}, option=orjson.OPT_APPEND_NEWLINE)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True)
 class SubmitReport:
     """Outcome counts for a submitted file.
 
@@ -51,14 +51,14 @@ class SubmitReport:
     refused: int = 0
     unknown: int = 0
     bytes_read: int = 0
-    first_differing: tuple[RejectedLine, ...] = ()
-    first_refused: tuple[RejectedLine, ...] = ()
+    first_differing: list[RejectedLine] = field(default_factory=list)
+    first_refused: list[RejectedLine] = field(default_factory=list)
     stopped: str | None = None
     unreachable: bool = False
     interrupted: bool = False
-    skipped: Mapping[str, int] = field(default_factory=dict)
+    skipped: Counter[str] = field(default_factory=Counter)
     flagged: int = 0
-    warnings: Mapping[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
+    warnings: dict[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
 
 
 class Writer(Protocol):
@@ -68,25 +68,10 @@ class Writer(Protocol):
 
 
 @dataclass(slots=True, kw_only=True)
-class Tally:
-    """Mutable counters from which a `SubmitReport` is built."""
+class Tally(SubmitReport):
+    """The report of a submission in progress. It writes each rejected line to `rejects`."""
 
     rejects: Writer | None = None
-    read: int = 0
-    accepted: int = 0
-    already_known: int = 0
-    differing: int = 0
-    refused: int = 0
-    unknown: int = 0
-    bytes_read: int = 0
-    first_differing: list[RejectedLine] = field(default_factory=list)
-    first_refused: list[RejectedLine] = field(default_factory=list)
-    stopped: str | None = None
-    unreachable: bool = False
-    interrupted: bool = False
-    skipped: Counter[str] = field(default_factory=Counter)
-    flagged: int = 0
-    warnings: dict[str, tuple[int, tuple[str, ...]]] = field(default_factory=dict)
 
     def warn(self, message: str, *order_ids: str, count: int = 1) -> None:
         earlier, first = self.warnings.get(message, (0, ()))
@@ -121,23 +106,8 @@ class Tally:
         self.stopped, self.unreachable = part.stopped, part.unreachable
 
     def report(self) -> SubmitReport:
-        return SubmitReport(
-            read=self.read,
-            accepted=self.accepted,
-            already_known=self.already_known,
-            differing=self.differing,
-            refused=self.refused,
-            unknown=self.unknown,
-            bytes_read=self.bytes_read,
-            first_differing=tuple(self.first_differing),
-            first_refused=tuple(self.first_refused),
-            stopped=self.stopped,
-            unreachable=self.unreachable,
-            interrupted=self.interrupted,
-            skipped=dict(self.skipped),
-            flagged=self.flagged,
-            warnings=dict(self.warnings),
-        )
+        """Return a copy of the current counts."""
+        return SubmitReport(**{item.name: copy(getattr(self, item.name)) for item in fields(SubmitReport)})
 
 
 def exit_code(report: SubmitReport) -> int:

@@ -3,9 +3,10 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
 from orderwright.application.breakers.model import State
+from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.queries.display_formatting import (
     counted,
     describe_service,
@@ -31,16 +32,6 @@ OVERDUE_AFTER = timedelta(minutes=1)
 """Healthy workers claim a due job well within this time."""
 
 
-class OrderState(Protocol):
-    """The fields of an order summary that determine its status."""
-
-    outcome: str | None
-    holds: list[str]
-    stage: str
-    units_backordered: int
-    parcel_details: list[dict[str, Any]]
-
-
 @dataclass(frozen=True, slots=True)
 class BlockingReason:
     """An order's status message.
@@ -60,7 +51,7 @@ class BlockingReason:
 
 
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
-    order: OrderState,
+    order: OrderSummary,
     jobs: Sequence[JobRow],
     breakers: Mapping[str, "BreakerView"],
     *,
@@ -168,7 +159,7 @@ def _out_of_stock(units: int) -> str:
 
 
 def _stuck(
-    order: OrderState, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
+    order: OrderSummary, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
 ) -> BlockingReason | None:
     """Return the status of an order that cannot continue without an operator, or None."""
     if dead := next((job for job in jobs if job.state == "dead"), None):
@@ -186,13 +177,13 @@ def _stuck(
     return None
 
 
-def _is_routine_tracking(order: OrderState, job: JobRow, now: datetime) -> bool:
+def _is_routine_tracking(order: OrderSummary, job: JobRow, now: datetime) -> bool:
     """Return whether the job tracks a parcel in transit, without errors or delays."""
     is_healthy = not job.last_error and now - job.due_at <= OVERDUE_AFTER
     return is_healthy and job.key.step is Step.DELIVER and job.key.part in _in_transit(order)
 
 
-def _in_transit(order: OrderState) -> list[int]:
+def _in_transit(order: OrderSummary) -> list[int]:
     return [parcel["number"] for parcel in order.parcel_details if parcel["state"] == "handed_over"]
 
 
@@ -244,7 +235,7 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
 
 
 def _waiting(
-    order: OrderState, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None, *, is_pickup: bool
+    order: OrderSummary, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None, *, is_pickup: bool
 ) -> BlockingReason:
     """Describe an order without a due job: it waits for a pick, stock, a delivery or a timer, or else has ended."""
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]

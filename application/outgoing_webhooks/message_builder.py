@@ -59,7 +59,9 @@ class MessageBuilder:
 
     def _with_orders(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, OrderView]]:
         """Pair each event of an order with the order's state just after it. Skip plans that add no backorder."""
-        events = [recorded for recorded in page if not (_is_stock(recorded) or _plans_no_backorder(recorded))]
+        events = [
+            recorded for recorded in page if not (is_stock_stream(recorded.stream) or _plans_no_backorder(recorded))
+        ]
         if not events:
             return
         histories = defaultdict(list)
@@ -81,7 +83,7 @@ class MessageBuilder:
 
     def _with_stock(self, page: Sequence[RecordedEvent]) -> Iterator[tuple[RecordedEvent, object]]:
         """Pair the last event of each stock stream with the current stock."""
-        latest = {recorded.stream: recorded for recorded in page if _is_stock(recorded)}
+        latest = {recorded.stream: recorded for recorded in page if is_stock_stream(recorded.stream)}
         if not latest:
             return
         cache = StockCache(self._stock, self._events.now, save_snapshots=False)  # a reused cache could be stale
@@ -98,10 +100,6 @@ def build_test_message() -> Message:
 def _body(name: str, at: datetime, sequence: int, data: object) -> str:
     body = {"type": name, "version": VERSION, "timestamp": at.astimezone(UTC), "sequence": sequence, "data": data}
     return msgspec.json.encode(body).decode()
-
-
-def _is_stock(recorded: RecordedEvent) -> bool:
-    return is_stock_stream(recorded.stream)
 
 
 def _plans_no_backorder(recorded: RecordedEvent) -> bool:

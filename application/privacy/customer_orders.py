@@ -7,10 +7,11 @@ from datetime import datetime
 from typing import Protocol
 
 from orderwright.application.concurrency.batches import batches
+from orderwright.application.engine.job_queue_repair import read_histories
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.ports.store import EventReader
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Person
@@ -19,7 +20,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
-from orderwright.domain.streams import order_id_of, order_stream
+from orderwright.domain.streams import order_stream
 
 BATCH_SIZE = 200
 
@@ -72,9 +73,7 @@ class OrderReader:
     def activity(self, order_ids: Iterable[str]) -> Iterator[OrderActivity]:
         """Yield the current state of these orders."""
         for batch in batches(order_ids, BATCH_SIZE):
-            histories = defaultdict[str | None, list[RecordedEvent]](list)
-            for recorded in self.store.read_orders(batch):
-                histories[order_id_of(recorded.stream)].append(recorded)
+            histories = read_histories(self.store, batch)
             for order_id in batch:
                 history = histories[order_id]
                 view = view_of(order_id, history)

@@ -98,13 +98,8 @@ class LegacyDataEncryptor:
     def _encrypt_events(self, page: Sequence[Any]) -> int:
         events = {stored.position: self.codec.decode(stored.type, stored.schema, stored.data) for stored in page}
         placed = {event.order_id: event for event in events.values() if isinstance(event, OrderPlaced)}
-        keys = dict(
-            zip(
-                placed,
-                self.key_store.get_or_create_keys([self._identity(event) for event in placed.values()]),
-                strict=True,
-            )
-        )
+        identities = [self._identity(event) for event in placed.values()]
+        keys = dict(zip(placed, self.key_store.get_or_create_keys(identities), strict=True))
         owners = self._owners(page) | {order_id: key.owner for order_id, key in keys.items()}
         changed = []
         for stored in page:

@@ -53,18 +53,13 @@ class Export:
 
     def _order(self, order_id: str) -> dict[str, Any]:
         history = self.orders.store.read_orders([order_id])
-        return {
-            "order_id": decode_id(order_id),
-            "events": [
-                {
-                    "at": recorded.recorded_at,
-                    "type": type(recorded.event).__name__,
-                    **_without_internal_fields(display_data(recorded.event, self.orders.key_store)),
-                }
-                for recorded in history
-            ],
-            "label_files": list(self._label_files(history)),
-        }
+        events = list(map(self._event, history))
+        return {"order_id": decode_id(order_id), "events": events, "label_files": list(self._label_files(history))}
+
+    def _event(self, recorded: RecordedEvent) -> dict[str, Any]:
+        data = display_data(recorded.event, self.orders.key_store)
+        shown = {name: value for name, value in data.items() if name not in _INTERNAL_FIELDS}
+        return {"at": recorded.recorded_at, "type": type(recorded.event).__name__, **shown}
 
     def _label_files(self, history: Sequence[RecordedEvent]) -> Iterator[dict[str, str]]:
         """Yield the files of each label request, even if the label was voided or its purchase is not recorded yet."""
@@ -75,7 +70,3 @@ class Export:
             except CommandRefused:
                 continue  # the file was never stored, has expired or was erased
             yield {"key": key, "media_type": label.media_type, "content": b64encode(label.content).decode()}
-
-
-def _without_internal_fields(data: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in data.items() if name not in _INTERNAL_FIELDS}

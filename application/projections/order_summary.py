@@ -1,13 +1,12 @@
 """The order summary projection, which keeps one row per order with its statuses, amounts, unit counts and parcels."""
 
-from collections.abc import Callable, Iterable, Mapping, MutableMapping
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, get_args
 
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, from_recorded
-from orderwright.application.projections.order_stages import fulfillment_status, stage_of
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -95,6 +94,57 @@ def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
     """Build one order's row from all its events."""
     (row,) = project({}, map(from_recorded, events)).values()
     return row
+
+
+def fulfillment_status(row: OrderSummary) -> str:
+    """Return the fulfillment status, one of `order_stages.FULFILLMENTS`."""
+    remaining = row.units - row.units_cancelled
+    if not remaining:
+        return "cancelled"
+    if row.units_shipped == remaining:
+        return "delivered" if row.units_delivered == remaining else "fulfilled"
+    if row.units_shipped:
+        return "partial"
+    return "backordered" if row.units_backordered else "unfulfilled"
+
+
+def stage_of(row: OrderSummary) -> str:
+    """Return the stage of the least advanced part of the order. The first match applies.
+
+    - cancelled: closed with nothing delivered
+    - closed: closed, fully or partly delivered
+    - cancelling: a cancellation is not yet complete
+    - held: an operator must release a hold
+    - placed: awaiting the risk check
+    - approved: awaiting payment authorization
+    - planned: a parcel has no label yet
+    - labelled: a parcel is waiting to be shipped
+    - backordered: awaiting stock
+    - authorized: awaiting allocation
+    - handed_over: a parcel is in transit
+    - delivered: waiting to be closed
+    """
+    if row.outcome is not None:
+        return "cancelled" if row.outcome == "cancelled" else "closed"
+    if row.cancelling or row.units_cancelled == row.units:
+        return "cancelling"
+    if row.holds:
+        return "held"
+    if row.payment == "none":
+        return "placed" if row.risk is None else "approved"
+    return _work_stage(row, [parcel["state"] for parcel in row.parcel_details])
+
+
+def _work_stage(row: OrderSummary, states: Sequence[str]) -> str:
+    if "planned" in states:
+        return "planned"
+    if "labelled" in states or "picking" in states:
+        return "labelled"
+    if row.units_backordered:
+        return "backordered"
+    if row.units_shipped + row.units_cancelled < row.units:
+        return "authorized"
+    return "handed_over" if "handed_over" in states else "delivered"
 
 
 def _apply(row: OrderSummary, envelope: EventEnvelope) -> None:
@@ -336,17 +386,10 @@ def _parcel_status_changed(row: OrderSummary, number: int, event: ParcelStatusEv
             parcel.update(due=due.isoformat(), ready_for_pickup=True)
         case parcels.Undelivered(fate=fate):
             parcel["state"] = fate
-        case _:
-            _count_parcel(row, parcel["units"], event, before)
-
-
-def _count_parcel(row: OrderSummary, units: int, event: ParcelStatusEvent, before: str) -> None:
-    """Update the counters. A parcel sent despite its cancellation counts as neither shipped nor delivered."""
-    match event:
         case parcels.HandedOver():
-            row.units_shipped += units
-        case parcels.Delivered() if before == "handed_over":
-            row.units_delivered += units
+            row.units_shipped += parcel["units"]
+        case parcels.Delivered() if before == "handed_over":  # a parcel sent despite its cancellation does not count
+            row.units_delivered += parcel["units"]
         case parcels.StoodDown():
             row.parcels -= 1
         case _:

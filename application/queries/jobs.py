@@ -3,7 +3,8 @@
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from orderwright.application.engine.job_queue_repair import Progress, StuckOrder, audit
+from orderwright.application.engine.job_queue_repair import StuckOrder, audit
+from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.health_queries import JobCounts, JobDiagnosis, OrderDiagnosis
 from orderwright.application.ports.store import QueryStore
 from orderwright.domain.id_encoding import decode_id

@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Protocol
+from typing import Any
 
 from orderwright.application.feed.reader import LogReader, Progress
-from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.ports.store import QueryStore, RecordedEvent
 from orderwright.application.reconcile.recent_payments import RecentOperations
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
@@ -22,12 +22,6 @@ from orderwright.domain.streams import order_of_key, require_order_id
 GRACE_PERIOD = timedelta(minutes=5)
 
 
-class ReconciliationStore(EventReader, Protocol):
-    """An event reader with access to the database clock."""
-
-    def now(self) -> datetime: ...
-
-
 @dataclass(slots=True)
 class PaymentReconciler:
     """One reconciliation against the ledger. Also totals both sides in minor units by (operation, currency).
@@ -35,7 +29,7 @@ class PaymentReconciler:
     `statement` is the whole ledger in pages, or the operations of a period.
     """
 
-    store: ReconciliationStore
+    store: QueryStore
     statement: Iterable[Sequence[LedgerEntry]] | RecentOperations
     grace_period: timedelta = GRACE_PERIOD
     on_progress: Progress = lambda _done, _total: None

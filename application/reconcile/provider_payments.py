@@ -4,13 +4,13 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from itertools import islice
 from typing import Protocol
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.reconcile.payments import GRACE_PERIOD, ReconciliationStore
+from orderwright.application.ports.store import QueryStore, RecordedEvent
+from orderwright.application.reconcile.payments import GRACE_PERIOD
 from orderwright.application.reconcile.recent_payments import read_payments
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
@@ -48,7 +48,7 @@ class ProviderReconciler:
     listed payments and one for recorded payments. Only where they differ are payments fetched one by one.
     """
 
-    store: ReconciliationStore
+    store: QueryStore
     bindings: PaymentBindings
     provider: PaymentListing
     since: datetime | None = None
@@ -127,7 +127,7 @@ class ProviderReconciler:
             for event in (recorded.event for recorded in stored)
             if isinstance(event, Authorized) and (self.since is None or event.at >= self.since)
         )
-        while page := list(islice(events, PAGE)):
+        for page in batches(events, PAGE):
             owners = self.bindings.orders_of([event.reference for event in page])
             yield from ((event, owners[event.reference]) for event in page if event.reference in owners)
 

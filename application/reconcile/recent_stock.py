@@ -11,10 +11,10 @@ from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.reader import LogReader, Progress
-from orderwright.application.ports.store import RecordedEvent, StockStore
-from orderwright.application.reconcile.payments import ReconciliationStore
+from orderwright.application.ports.store import QueryStore, RecordedEvent, StockStore
 from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import encode_id
@@ -33,7 +33,7 @@ class RecentStockReconciler:
     It also collects the period's `orders_to_check` for `reconcile_orders`.
     """
 
-    store: ReconciliationStore
+    store: QueryStore
     stock: StockStore
     since: datetime
     on_progress: Progress = lambda _done, _total: None
@@ -99,9 +99,8 @@ class RecentStockReconciler:
         return log.events(after=log.position_before(since))
 
     def _read_orders(self, order_ids: Iterable[str]) -> Iterator[RecordedEvent]:
-        ordered = sorted(order_ids)
-        for first in range(0, len(ordered), ORDERS_PER_READ):
-            yield from self.store.read_orders(ordered[first : first + ORDERS_PER_READ])
+        for batch in batches(sorted(order_ids), ORDERS_PER_READ):
+            yield from self.store.read_orders(batch)
 
 
 def _order_of(recorded: RecordedEvent) -> str | None:

@@ -17,8 +17,9 @@ from msgspec.structs import replace
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.engine.job_queue_repair import PAGE, Progress, iter_orders, read_views
+from orderwright.application.engine.job_queue_repair import PAGE, iter_orders, read_views
 from orderwright.application.engine.service_messages import separate_message
+from orderwright.application.feed.reader import Progress
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused, OrderwrightError, Poison, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import decode_id
@@ -220,9 +221,8 @@ def _outcome(order_id: str, change: Transition) -> OrderOutcome | None:
     holds = change.after.order.holds.keys() - (change.before.order.holds.keys() - {HoldReason.RECOVERY})
     others = [event.summary() for _, event in change.events if isinstance(event, _FROM_PAYMENT_STATE)]
     if check.unconfirmed or (holds and not change.after.order.closed):
-        return OrderOutcome(
-            order_id=order_id, result="review", detail="; ".join(check.doubts or [*check.found, *others])
-        )
+        detail = "; ".join(check.doubts or [*check.found, *others])
+        return OrderOutcome(order_id=order_id, result="review", detail=detail)
     if check.found or others:
         return OrderOutcome(order_id=order_id, result="recorded", detail="; ".join(check.found or others))
     return None

@@ -3,7 +3,6 @@
 Each order is evaluated as it was at its first fraud check, which is when a worker calls these functions.
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -11,6 +10,7 @@ from typing import NamedTuple
 from orderwright.application.business_rules import HoldRule
 from orderwright.application.custom_steps.definition import CustomStep
 from orderwright.application.custom_steps.functions import select_steps
+from orderwright.application.engine.job_queue_repair import read_histories
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import RecordedEvent
@@ -22,7 +22,6 @@ from orderwright.domain.order import OrderPlaced, RiskAssessed
 from orderwright.domain.order.holds import RuleHold, rule_holds
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.custom_steps.steps import current_subject
-from orderwright.domain.streams import require_order_id
 
 
 class Difference(NamedTuple):
@@ -54,9 +53,7 @@ class RulePreview:
     def orders(self, period: Period) -> Iterator[OrderPreview]:
         """Yield every order that was placed in the period, oldest first."""
         for page in read_history(self.store, [OrderPlaced], since=period.start, until=period.end):
-            histories: dict[str, list[RecordedEvent]] = defaultdict(list)
-            for recorded in self.store.read_orders([placed.event.order_id for placed in page]):
-                histories[require_order_id(recorded.stream)].append(recorded)
+            histories = read_histories(self.store, [placed.event.order_id for placed in page])
             if self._needs_person():
                 self.keys().fetch({placed.event.person.owner for placed in page})
             for placed in page:

@@ -72,10 +72,8 @@ def _rows(
     shown = parcel.as_shipped()
     carrier, tracking = (shown.carrier, shown.tracking or "") if shown.is_numbered else ("", "")
     is_unplanned = isinstance(event, SentAnyway)
-    lines, contents = (
-        orders[order_id].lines_by_number(),
-        (event.units or parcel.last_units) if is_unplanned else parcel.units,
-    )
+    lines = orders[order_id].lines_by_number()
+    contents = (event.units or parcel.last_units) if is_unplanned else parcel.units
     for units in as_ordered(orders[order_id].bundles, contents):
         yield ShipmentRow(
             date=period.day_of(recorded),

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import NamedTuple
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.stock_cache import EVENTS_PER_READ, STREAMS_PER_READ
 from orderwright.application.ports.store import StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
@@ -63,9 +64,8 @@ def _current_ledgers(store: StockStore) -> dict[str, stocks.Ledger]:
     snapshots = store.snapshots(list(store.versions()))
     versions = store.versions()  # read after the snapshots, so that no snapshot is newer
     ledgers = {stream: stocks.Ledger(*snapshots.get(stream, (None, 0))) for stream in versions}
-    streams = list(versions)
-    for first in range(0, len(streams), STREAMS_PER_READ):
-        behind = streams[first : first + STREAMS_PER_READ]
+    for batch in batches(versions, STREAMS_PER_READ):
+        behind = batch
         while behind:
             found = store.events({stream: ledgers[stream].version for stream in behind}, EVENTS_PER_READ)
             for stream, events in found.items():

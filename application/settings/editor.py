@@ -9,6 +9,7 @@ once.
 
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import Any
@@ -146,13 +147,10 @@ class SettingsEditor:
 
     def _write(self, expected: int, values: Values, who: str, why: str) -> Revision:
         request = uuid4().hex
-        for tries_left in reversed(range(3)):
-            try:
+        for _ in range(2):
+            with suppress(StoreUnavailable):
                 return self._store.change(expected, values, who=who, why=why, request=request)
-            except StoreUnavailable:
-                if not tries_left:
-                    raise
-        raise AssertionError("not reached")
+        return self._store.change(expected, values, who=who, why=why, request=request)
 
 
 def _parse_value(text: str) -> Value:
@@ -173,10 +171,8 @@ def _flatten(values: Values, prefix: str = "") -> Iterator[tuple[str, Value]]:
 
 def format_differences(diffs: Sequence[Difference]) -> str:
     """Format differences as one line."""
-    return (
-        "; ".join(f"{diff.name}: {_format_value(diff.before)} -> {_format_value(diff.after)}" for diff in diffs)
-        or "nothing"
-    )
+    changes = (f"{diff.name}: {_format_value(diff.before)} -> {_format_value(diff.after)}" for diff in diffs)
+    return "; ".join(changes) or "nothing"
 
 
 def _format_value(value: Value) -> str:

@@ -37,11 +37,9 @@ DELAYS_AND_CAPS = (("backoff_s", "backoff_cap_s"), ("breaker_open_s", "breaker_o
 
 
 def _validate_service(name: str) -> str:
-    services = BUILT_IN_DEPENDENCIES
-    if name not in services:
-        raise PydanticCustomError(
-            "unknown", "unknown external service; use one of {services}", {"services": ", ".join(services)}
-        )
+    if name not in BUILT_IN_DEPENDENCIES:
+        services = ", ".join(BUILT_IN_DEPENDENCIES)
+        raise PydanticCustomError("unknown", "unknown external service; use one of {services}", {"services": services})
     return name
 
 

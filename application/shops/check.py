@@ -21,7 +21,7 @@ def check_shop(
         products = list(api.products())
     except (Transient, Poison, Misconfigured) as error:
         if all(finding.state != "fail" for finding in findings):
-            yield Finding(check="SKUs", state="fail", why=str(error), fix="let the credentials read products")
+            yield Finding.fail("SKUs", str(error), fix="let the credentials read products")
         return
     yield from _check_shipping_methods(api, options)
     catalog = stock.classify(products)
@@ -63,7 +63,7 @@ def check_shop(
             more = f" and {len(found) - MAX_LISTED} more" if len(found) > MAX_LISTED else ""
             yield Finding(check="SKUs", state=state, why=f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
     if not any(found for found, *_ in problems):
-        yield Finding(check="SKUs", state="ok", why=f"the warehouses know all {len(products)} physical product(s)")
+        yield Finding.ok("SKUs", f"the warehouses know all {len(products)} physical product(s)")
 
 
 def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Finding]:
@@ -72,7 +72,7 @@ def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Fi
     try:
         unmapped = sorted(method for method in api.shipping_methods() if not mapped_service(method, options))
     except (Transient, Poison, Misconfigured) as error:
-        yield Finding(check=check, state="warn", why=str(error), fix="let the credentials read the shipping settings")
+        yield Finding.warn(check, str(error), fix="let the credentials read the shipping settings")
         return
     clear = []
     for method in unmapped:
@@ -80,8 +80,8 @@ def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Fi
         if is_doubtful:
             why = f"{method!r} is ambiguous and not mapped, so its orders are not imported"
             fix = "map it to standard, express or pick-up in the shop's setting shipping_methods"
-            yield Finding(check=check, state="warn", why=why, fix=fix)
+            yield Finding.warn(check, why, fix=fix)
         else:
             clear.append(f"{method!r} as {service}")
     if clear:
-        yield Finding(check=check, state="ok", why=f"not mapped, and read by their names: {', '.join(clear)}")
+        yield Finding.ok(check, f"not mapped, and read by their names: {', '.join(clear)}")

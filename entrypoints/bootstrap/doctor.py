@@ -64,45 +64,51 @@ def health_checks(
         settings=lambda: runtime_settings.examine(
             runtime.live_settings, uses_etcd=settings.coordination_url is not None
         ),
-        restore=lambda: restores.examine(storage.store().restores.latest(), storage.store().now()),
-        replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
-        projections=lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
-        order_rows=lambda: [
-            read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
-        ],
-        job_queue=lambda: job_queue.examine(
-            storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
-        ),
-        bottleneck=lambda: bottleneck.examine(runtime.queries.pipeline.bottleneck()),
-        planning=lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
-        outbox=lambda: outbox.examine(storage.outbox()),
-        encryption=lambda: encryption.examine_all(
-            lambda: _master_key(storage, embedded=embedded),
-            runtime.customers.email_links,
-            has_plain_text=storage.diagnosis().has_plain_text(),
-            verify_all=verify_all,
-        ),
-        guarantees=lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
-        webhooks=lambda: incoming_webhooks.examine(runtime.webhooks.inbox()),
-        outgoing_webhooks=lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
-        shops=lambda: [shop.finding for shop in runtime.queries.shops()],
-        orders=lambda: stuck_orders.examine(
-            storage.store(),
-            storage.diagnosis(),
-            runtime.policy(),
-            silence_s=settings.parcel_overdue_after_s,
-            verify_all=verify_all,
-        ),
-        custom_steps=lambda: custom_steps.examine(storage.store(), storage.diagnosis(), settings.custom_steps),
-        attention=lambda: attention_health_findings.run_checks(runtime.queries.attention),
-        audit=lambda: stuck_orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
-        full_scan=lambda: full_scan.examine(
-            storage.store(),
-            storage.store().stock,
-            storage.diagnosis(),
-            lambda: storage.projections().verify(on_progress=on_progress),
-            on_progress,
-        ),
+        data={
+            "restore": lambda: restores.examine(storage.store().restores.latest(), storage.store().now()),
+            "replica": lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
+            "projections": lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
+            read_models.CHECK: lambda: [
+                read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
+            ],
+            "work": lambda: job_queue.examine(
+                storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
+            ),
+            "bottleneck": lambda: bottleneck.examine(runtime.queries.pipeline.bottleneck()),
+            "planning": lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
+            "outbox": lambda: outbox.examine(storage.outbox()),
+            "master key": lambda: encryption.examine_all(
+                lambda: _master_key(storage, embedded=embedded),
+                runtime.customers.email_links,
+                has_plain_text=storage.diagnosis().has_plain_text(),
+                verify_all=verify_all,
+            ),
+            "promises": lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
+            "hints": lambda: incoming_webhooks.examine(runtime.webhooks.inbox().counts()),
+            "outgoing webhooks": lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
+            "shops": lambda: [shop.finding for shop in runtime.queries.shops()],
+            "orders": lambda: stuck_orders.examine(
+                storage.store(),
+                storage.diagnosis(),
+                runtime.policy(),
+                silence_s=settings.parcel_overdue_after_s,
+                verify_all=verify_all,
+            ),
+            "custom steps": lambda: custom_steps.examine(storage.store(), storage.diagnosis(), settings.custom_steps),
+            "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),
+        },
+        full_scans={
+            "audit": lambda: stuck_orders.audit_all(
+                storage.store(), storage.diagnosis(), runtime.policy(), on_progress
+            ),
+            "events": lambda: full_scan.examine(
+                storage.store(),
+                storage.store().stock,
+                storage.diagnosis(),
+                lambda: storage.projections().verify(on_progress=on_progress),
+                on_progress,
+            ),
+        },
     )
 
 

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from orderwright.application.engine.job_queue_repair import Progress
+from orderwright.application.feed.reader import Progress
 from orderwright.application.recovery.orders import OrderRecovery
 from orderwright.entrypoints.bootstrap.dependency_container import Runtime
 from orderwright.entrypoints.bootstrap.process_config import warehouses

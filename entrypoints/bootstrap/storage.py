@@ -32,7 +32,8 @@ from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, Pos
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
-    from orderwright.application.engine.job_queue_repair import Progress, RebuildResult
+    from orderwright.application.engine.job_queue_repair import RebuildResult
+    from orderwright.application.feed.reader import Progress
     from orderwright.application.intake.outbox_interface import Outbox
     from orderwright.application.shipping.label_documents import LabelDocuments
     from orderwright.entrypoints.bootstrap.projections import Projections

@@ -73,11 +73,9 @@ class BrokerAdmin:
             for queue in names:
                 waiting = publisher.depth(queue)
                 if waiting is None:
-                    yield Finding(
-                        check=queue, state="fail", why="there is no such queue", fix="orderwright broker setup"
-                    )
+                    yield Finding.fail(queue, "there is no such queue", fix="orderwright broker setup")
                 else:
-                    yield Finding(check=queue, state="ok", why=f"{waiting} messages")
+                    yield Finding.ok(queue, f"{waiting} messages")
 
 
 def broker_definitions(*, vhost: str, nodes: int, max_length: int, passwords: Path | None) -> Definitions:

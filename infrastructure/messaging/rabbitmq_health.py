@@ -53,10 +53,10 @@ def _check_nodes(settings: BrokerSettings) -> Iterator[Finding]:
         connection = AmqpConnection(replace(settings, url=node), consuming=False)
         try:
             connection.open()
-            yield Finding(check=f"node {host_and_port(node)}", state="ok", why=_product(connection))
+            yield Finding.ok(f"node {host_and_port(node)}", _product(connection))
         except (OSError, amqp.exceptions.AMQPError) as error:
             why, fix = f"{type(error).__name__}: {error}", "run `rabbitmq-diagnostics check_running` on that host"
-            yield Finding(check=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
+            yield Finding.fail(f"node {host_and_port(node)}", why, fix=fix)
         finally:
             connection.close()
 
@@ -69,7 +69,7 @@ def _check_queues(connection: AmqpConnection, queues: Sequence[str]) -> Iterator
         yield _check_dead_lettering(connection)
     except TimeoutError:
         why, fix = "the broker did not respond in time", "start any stopped node, then repeat the check"
-        yield Finding(check="remaining checks", state="fail", why=why, fix=fix)
+        yield Finding.fail("remaining checks", why, fix=fix)
 
 
 def _product(connection: AmqpConnection) -> str:
@@ -82,9 +82,9 @@ def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
         depth = connection.passive_declare(queue)
     except amqp.exceptions.AccessRefused:
         fix = "grant the user a permission on the ow_ queues, as `orderwright broker definitions` does"
-        return Finding(check=queue, state="warn", why="the RabbitMQ user may not inspect the queue", fix=fix)
+        return Finding.warn(queue, "the RabbitMQ user may not inspect the queue", fix=fix)
     if depth is None:
-        return Finding(check=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
+        return Finding.fail(queue, "there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
     for arguments in topology.valid_argument_sets(connection.settings, queue):
         try:
@@ -92,12 +92,10 @@ def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
         except amqp.exceptions.PreconditionFailed as error:
             errors.append(str(error))
         except amqp.exceptions.AccessRefused:
-            return Finding(
-                check=queue, state="ok", why=f"{depth} messages; the RabbitMQ user may not check the queue arguments"
-            )
+            return Finding.ok(queue, f"{depth} messages; the RabbitMQ user may not check the queue arguments")
         else:
             note = "" if "x-overflow" in arguments else "; limits are left to policies"
-            return Finding(check=queue, state="ok", why=f"quorum, {depth} messages{note}")
+            return Finding.ok(queue, f"quorum, {depth} messages{note}")
     return _describe_mismatch(queue, *errors)
 
 
@@ -152,11 +150,9 @@ def _check_dead_lettering(connection: AmqpConnection) -> Finding:
     if arrived_s is None:
         why = f"a rejected test message did not reach the dead-letter queue in {PROBE_S:g} s"
         fix = "rabbitmqctl enable_feature_flag all"
-        return Finding(check="dead letters", state="fail", why=why, fix=fix)
-    return Finding(
-        check="dead letters",
-        state="ok",
-        why=f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s",
+        return Finding.fail("dead letters", why, fix=fix)
+    return Finding.ok(
+        "dead letters", f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s"
     )
 
 

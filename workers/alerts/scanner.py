@@ -91,9 +91,9 @@ def check_free_space(directory: Path, *, total: int, free: int) -> Finding:
     """Evaluate one disk. `free` is the number of bytes available to non-root users."""
     why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
     if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):
-        return Finding(check=f"disk of {directory}", state="ok", why=why)
+        return Finding.ok(f"disk of {directory}", why)
     fix = f"df --human-readable {directory}; then free up space or enlarge the disk"
-    return Finding(check=f"disk of {directory}", state="fail", why=why, fix=fix)
+    return Finding.fail(f"disk of {directory}", why, fix=fix)
 
 
 def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:

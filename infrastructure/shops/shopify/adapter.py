@@ -169,22 +169,22 @@ class ShopifyApi:
         try:
             scopes = {scope.handle for scope in self._client.call(_SCOPES, _Installation).access_scopes}
         except OrderwrightError as error:
-            yield Finding(check="credentials", state="fail", why=str(error), fix="check the shop's url and credentials")
+            yield Finding.fail("credentials", str(error), fix="check the shop's url and credentials")
             return
-        yield Finding(check="credentials", state="ok", why="Shopify accepts them")
+        yield Finding.ok("credentials", "Shopify accepts them")
         yield from self._check_scopes(scopes | {scope.replace("write_", "read_") for scope in scopes})
         version = self._client.served_version
         if version != API_VERSION:
             why = f"Shopify serves version {version[:20]!r} instead of {API_VERSION}"
-            yield Finding(check="API version", state="warn", why=why, fix="upgrade Orderwright")
+            yield Finding.warn("API version", why, fix="upgrade Orderwright")
         try:
-            yield Finding(check="location", state="ok", why=f"Orderwright ships for {self._location.name!r}")
+            yield Finding.ok("location", f"Orderwright ships for {self._location.name!r}")
         except OrderwrightError as error:
-            yield Finding(check="location", state="fail", why=str(error), fix="check the shop's setting `location`")
+            yield Finding.fail("location", str(error), fix="check the shop's setting `location`")
         yield self._check_addresses()
         if self._settings.include_test_orders:
             why = "they ship like paid orders, although nobody has paid"
-            yield Finding(check="test orders", state="warn", why=why, fix="remove include_test_orders after the trial")
+            yield Finding.warn("test orders", why, fix="remove include_test_orders after the trial")
 
     def _order_id(self, key: str) -> str:
         """Look up the order if a webhook named only one of its fulfillment orders."""
@@ -214,12 +214,12 @@ class ShopifyApi:
         required = [*_REQUIRED_SCOPES, *["write_inventory"] * self._settings.publish_stock]
         fix = "add {} to the app's scopes, release the new version and approve it in the shop"
         if missing := ", ".join(scope for scope in required if scope not in scopes):
-            yield Finding(check="scopes", state="fail", why=f"the app lacks {missing}", fix=fix.format(missing))
+            yield Finding.fail("scopes", f"the app lacks {missing}", fix=fix.format(missing))
         else:
-            yield Finding(check="scopes", state="ok", why="the app has the required scopes")
+            yield Finding.ok("scopes", "the app has the required scopes")
         for scope, effect in _OPTIONAL_SCOPES.items():
             if scope not in scopes:
-                yield Finding(check="scopes", state="warn", why=f"without {scope}, {effect}", fix=fix.format(scope))
+                yield Finding.warn("scopes", f"without {scope}, {effect}", fix=fix.format(scope))
 
     def _check_addresses(self) -> Finding:
         check = "customer addresses"
@@ -227,11 +227,11 @@ class ShopifyApi:
             orders = self._client.call(_ADDRESSES, Page[dict[str, object]]).nodes
         except OrderwrightError as error:
             fix = "give the app access to protected customer data: name, address, email and phone"
-            return Finding(check=check, state="fail", why=str(error), fix=fix)
+            return Finding.fail(check, str(error), fix=fix)
         if any(order.get("shippingAddress") for order in orders):
-            return Finding(check=check, state="ok", why="the app can read them")
+            return Finding.ok(check, "the app can read them")
         fix = "place a test order and check again"
-        return Finding(check=check, state="warn", why="no recent order has a shipping address to read", fix=fix)
+        return Finding.warn(check, "no recent order has a shipping address to read", fix=fix)
 
     def _list(self, query: str, since: datetime, condition: str = "") -> Iterator[list[_Listed]]:
         def search(start: datetime) -> str:

@@ -29,7 +29,7 @@ def check_shop(client: Client, settings: ShopSettings) -> Iterator[Finding]:
         except (Transient, Poison) as error:
             problem = str(error), "if the error names no remedy, check url, and that the shop is running"
         if not problem:
-            yield Finding(check=name, state="ok", why=success)
+            yield Finding.ok(name, success)
             continue
         is_minor = name in {"order storage", "emails", "webhooks"}
         yield Finding(check=name, state="warn" if is_minor else "fail", why=problem[0], fix=problem[1])

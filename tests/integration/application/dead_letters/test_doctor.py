@@ -23,7 +23,7 @@ def runtime(database: str) -> Iterator[Runtime]:
 def problems(runtime: Runtime) -> list[tuple[str, str, str]]:
     return [
         (finding.state, finding.check, finding.promise)
-        for finding in (*health_checks(runtime).orders(), *health_checks(runtime).attention())
+        for finding in (*health_checks(runtime).data["orders"](), *health_checks(runtime).data["attention"]())
         if finding.state != "ok" and finding.check != "dead letters"
     ]
 
@@ -52,7 +52,7 @@ def test_discarded_dead_letter_is_a_warning_with_a_remedy(
         "the dead letter of o1/risk/0/1 was discarded: "
         "orderwright dlq restore --all-matching order=o1 --reason ..., or orderwright orders cancel o1"
     )
-    assert [finding.state for finding in health_checks(runtime).audit()] == ["ok"]
+    assert [finding.state for finding in health_checks(runtime).full_scans["audit"]()] == ["ok"]
     manager.restore([find_one(manager, "state=discarded").id], ADA)
     assert problems(runtime) == []
 
@@ -65,7 +65,7 @@ def test_order_with_a_missing_job_fails_the_check(
     if projected:
         catch_up(database)
     shop.store.sql("DELETE FROM step_runs WHERE order_id = 'o2'")
-    [lost] = [finding for finding in health_checks(runtime).orders() if finding.state == "fail"]
+    [lost] = [finding for finding in health_checks(runtime).data["orders"]() if finding.state == "fail"]
     assert (lost.promise, lost.why) == ("P26", "these orders are stuck because a job is missing from the job queue: o2")
 
 

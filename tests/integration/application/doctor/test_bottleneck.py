@@ -52,7 +52,7 @@ def test_doctor_shows_what_a_worker_currently_reports(database):
         owner = store.register("worker", timedelta(minutes=5))
         reporter = SaturationReporter([[], [CARRIER]].pop, store.save_saturation)
         reporter.poll(owner, 0)
-        [finding] = health_checks(runtime).bottleneck()
+        [finding] = health_checks(runtime).data["bottleneck"]()
         assert finding.why.startswith("the carrier service")
         reporter.poll(owner, 10)
         assert runtime.storage.diagnosis().saturated_services() == []

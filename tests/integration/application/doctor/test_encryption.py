@@ -22,7 +22,9 @@ def problems(database: str) -> Callable[..., list[tuple[str, str]]]:
     def problems(**settings: str) -> list[tuple[str, str]]:
         with Runtime(load({"database_url": database, **settings}, environment={})[0]) as runtime:
             return [
-                (finding.state, finding.fix) for finding in health_checks(runtime).encryption() if finding.state != "ok"
+                (finding.state, finding.fix)
+                for finding in health_checks(runtime).data["master key"]()
+                if finding.state != "ok"
             ]
 
     return problems

@@ -115,7 +115,7 @@ def test_export_and_erasure_do_not_follow_an_old_link_to_another_person(site):
 def test_doctor_lists_old_links_and_prune_removes_them(site):
     def finding():
         with site.runtime() as runtime:
-            return next(item for item in health_checks(runtime).encryption() if item.check == "email links")
+            return next(item for item in health_checks(runtime).data["master key"]() if item.check == "email links")
 
     site.submit(site.order("1001", email="ada@example.org"))
     before = site.sql(KEYS)

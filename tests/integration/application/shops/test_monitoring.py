@@ -24,7 +24,7 @@ def platform():
 def advice(shop, runtime=None):
     """Return the shop's alert as text, which is empty if `doctor` is satisfied."""
     requests = shop.fake.request_count
-    (finding,) = health_checks(runtime or shop.runtime).shops()
+    (finding,) = health_checks(runtime or shop.runtime).data["shops"]()
     assert (finding.check, shop.fake.request_count) == ("shop:main", requests)
     return "".join(f"{alert.why}: {alert.fix}" for alert in select_alerts([finding]).values())
 
@@ -96,7 +96,7 @@ def test_an_open_breaker_and_an_order_that_was_not_imported_need_attention(conne
     control.force("shop:main", State.OPEN, duration=None, who="operator", why="maintenance")
     assert "breaker shop:main" in advice(shop)
     control.force("shop:main", None, duration=None, who="operator", why="done")
-    alerts = select_alerts(health_checks(shop.runtime).attention())
+    alerts = select_alerts(health_checks(shop.runtime).data["attention"]())
     assert alerts.keys() == {"breaker shop:main", "shop orders"}
     assert re.fullmatch("Check the shop main; .*orderwright shops check main", alerts["breaker shop:main"].fix)
     assert "jobs" not in alerts["breaker shop:main"].why

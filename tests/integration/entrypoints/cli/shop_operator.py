@@ -35,7 +35,7 @@ class Operator:
         return self.runtime.queries.attention.page().items
 
     def alerts(self):
-        return set(select_alerts(health_checks(self.runtime).attention()))
+        return set(select_alerts(health_checks(self.runtime).data["attention"]()))
 
     def place(self, order_id="o1", customer_id="c1", **changes):
         keys = self.runtime.storage.key_store()

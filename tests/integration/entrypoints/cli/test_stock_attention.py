@@ -130,7 +130,7 @@ def test_each_overdue_delivery_is_one_warning_until_its_advice_is_followed(opera
     hold, received, moved, cancelled = items = operator.items()
     assert "10 units of 2 products did not arrive at north" in moved.problem
     assert "pot" in operator.run(moved.command).stdout
-    assert {finding.state for finding in health_checks(operator.runtime).attention()} == {"ok", "warn"}
+    assert {finding.state for finding in health_checks(operator.runtime).data["attention"]()} == {"ok", "warn"}
     assert operator.alerts() == {"holds", "overdue deliveries"}
     query, pages = operator.runtime.queries.attention, []
     for _ in items:

@@ -184,7 +184,9 @@ def test_doctor_warns_about_a_dispute_until_it_closes(shop: PaidShop, stripe_acc
     def warnings_after(event: str) -> dict[str, str]:
         run_until(shop, lambda: event in shop.event_types("o1"))
         projections.catch_up(web.runtime.storage.dsn())
-        return {found.check: found.why for found in health_checks(web.runtime).attention() if found.state != "ok"}
+        return {
+            found.check: found.why for found in health_checks(web.runtime).data["attention"]() if found.state != "ok"
+        }
 
     assert dispute["id"] in warnings_after("Disputed")["disputes"]
     stripe_account.post(f"disputes/{dispute['id']}", {"evidence[uncategorized_text]": "losing_evidence"})
@@ -220,7 +222,7 @@ def test_events_of_another_installation_change_nothing(stripe_account: StripeAcc
     stripe_account.advance_clock(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
-    assert [finding.state for finding in health_checks(web.runtime).webhooks()] == ["ok"]
+    assert [finding.state for finding in health_checks(web.runtime).data["hints"]()] == ["ok"]
 
 
 def test_error_in_one_webhook_does_not_block_others(
