@@ -47,7 +47,7 @@ class Operator:
     def work(self, *, skip=None):
         shop = self.shop
         keys = self.runtime.storage.key_store()
-        keys._cache.clear()
+        keys._cache.keys.clear()
         shop.world._outside = DecryptingGateway(shop.world.services.gateways(), keys)
         worker = shop.worker(steps=set(Step) - {skip})
         drive(

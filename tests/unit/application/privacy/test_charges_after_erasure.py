@@ -23,7 +23,7 @@ def erase(shop):
     key_store = shop.world.key_store
     rows, owner = key_store._table.rows, shop.view("o1").order.placed.person.owner
     rows[owner] = replace(rows[owner], wrapped=None)
-    key_store._cache.clear()
+    key_store._cache.keys.clear()
 
 
 def ship_after_cancellation(shop):
