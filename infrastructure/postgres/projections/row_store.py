@@ -4,6 +4,7 @@ Inserts use PostgreSQL's binary COPY command. COPY cannot update rows, so upsert
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime
 from functools import cache
 from typing import Any
 
@@ -61,7 +62,8 @@ class PostgresRowStore:
             if kind in {"numeric", "double precision"}:  # as text, because a JSON number cannot be NaN or infinite
                 for record in records:
                     record[column] = None if record[column] is None else str(record[column])
-        self._connection.execute(_statement(_UPSERT, table), [orjson.dumps(records).decode()])
+        document = orjson.dumps(records, default=datetime.isoformat)  # orjson rejects subclasses of `datetime`
+        self._connection.execute(_statement(_UPSERT, table), [document.decode()])
 
     def _by_keys(self, statement: bytes, keys: Collection[Key]) -> Iterable[Sequence[Any]]:
         return self._connection.execute(statement, list(map(list, zip(*keys, strict=True))), prepare=False)

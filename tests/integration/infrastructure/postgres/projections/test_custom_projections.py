@@ -1,7 +1,7 @@
 """Custom projections on PostgreSQL: writing, versions, diff, switch, rollback and dependent views."""
 
 from contextlib import closing
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from decimal import Decimal
 from itertools import zip_longest
 
@@ -147,6 +147,23 @@ def test_unusual_values_are_stored_exactly(database):
     replay(database, Unusual())
     assert repr(execute(database, "SELECT * FROM unusual ORDER BY id")) == repr(rows)
     assert execute(database, "SELECT id FROM unusual WHERE g IS NULL") == [(8,)]
+
+
+def test_timestamptz_column_stores_a_datetime_subclass(database):
+    class Timestamp(datetime):
+        """A subclass like those of pandas and Pendulum."""
+
+    class Times(Projection):
+        name = "times"
+        table = Table("times", {"at": "timestamptz"}, key=["at"])
+
+        @handles(events.StockReceived)
+        def received(self, envelope, batch):
+            batch.upsert(self.table, at=Timestamp.fromisoformat("2026-03-01T12:00:00.000001+02:00"))
+
+    receive(database, cup=1)
+    replay(database, Times())
+    assert execute(database, "SELECT at FROM times") == [(datetime.fromisoformat("2026-03-01T10:00:00.000001Z"),)]
 
 
 @pytest.mark.parametrize("relation", ["receipts", "report"])
