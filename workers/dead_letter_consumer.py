@@ -98,18 +98,17 @@ class DeadLetterConsumer:
     def _flag_invalid_signature(self, inbound: Inbound, message: RejectedMessage) -> RejectedMessage:
         """Flag the stated reason if the signature is invalid, since any publisher could have written it."""
         reason = self._check_signature(inbound)
-        return (
-            message
-            if reason is None
-            else replace(message, reason=f"signature invalid ({reason}); unverified reason: {message.reason}")
-        )
+        if reason is None:
+            return message
+        return replace(message, reason=f"signature invalid ({reason}); unverified reason: {message.reason}")
 
     def _store_with_fallback(self, message: RejectedMessage) -> int:
         try:
             return self._store(message)
         except Poison as error:
             log.warning("cannot store dead letter headers; storing the body without them", reason=str(error))
-            return self._store(replace(message, origin="", message_id="", headers={}, reason=_ascii(message.reason)))
+            reason = message.reason.encode("ascii", "backslashreplace").decode()
+            return self._store(replace(message, origin="", message_id="", headers={}, reason=reason))
 
 
 def requeue(inbound: Inbound, reason: str) -> None:
@@ -157,7 +156,3 @@ def _json_safe(value: object) -> object:
 
 def _safe_text(value: object) -> str:
     return str(value)[:MAX_HEADER_LENGTH].replace("\0", "\\0").encode("utf-8", "backslashreplace").decode()
-
-
-def _ascii(text: str) -> str:
-    return text.encode("ascii", "backslashreplace").decode()

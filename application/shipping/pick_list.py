@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
@@ -21,9 +21,6 @@ from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.surplus import owed_surplus
 from orderwright.domain.values import Address, Units, by_line, subtract_units
-
-if TYPE_CHECKING:
-    from orderwright.domain.personal import Person
 
 PAGE = 100
 
@@ -113,10 +110,10 @@ def reason_not_to_ship(view: OrderView, number: int) -> str:  # noqa: PLR0911 - 
         return "the parcel was cancelled"
     if view.order.cancelling:
         return "the order is being cancelled"
-    if view.order.editing or view.order.awaits_added_units:
-        return (
-            "the order is being edited" if view.order.editing else "the units that an edit added are not allocated yet"
-        )
+    if view.order.editing:
+        return "the order is being edited"
+    if view.order.awaits_added_units:
+        return "the units that an edit added are not allocated yet"
     if view.order.is_incomplete():
         return "the order ships complete, and some units are missing"
     if owed_surplus(view):
@@ -148,7 +145,7 @@ def pick_list_entry(view: OrderView, number: int, keys: Decryptor, goods: Sequen
     parcel = view.fulfillments[number]
     placed = view.placed
     assert parcel.created is not None  # noqa: S101 - callers pass only created parcels
-    person: Person | None = keys.decrypt_person(placed.person)
+    person = keys.decrypt_person(placed.person)
     texts = placed.line_texts(person)
     names = {n.number: " ".join(filter(None, (n.name, texts.get(n.bundle or n.number)))) for n in placed.lines}
     quantities = by_line(goods or parcel.units)

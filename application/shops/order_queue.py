@@ -21,18 +21,7 @@ from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.orders import ShopOrders
 from orderwright.application.shops.pass_report import Entry, Outcome, describe_parcel
-from orderwright.domain.errors import (
-    Incident,
-    IntakeClosed,
-    Misconfigured,
-    OrderwrightError,
-    OutcomeUnknown,
-    Poison,
-    RateLimited,
-    StoreUnavailable,
-    Transient,
-    Unavailable,
-)
+from orderwright.domain import errors
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import split_quote
 
@@ -44,7 +33,14 @@ LOOK_INTERVAL = timedelta(seconds=30)
 FRESH_S = 2.0
 FAILURES_BEFORE_PROBLEM = 3
 MAX_RETRY_DELAY_S = 900
-_OUTAGES = (Unavailable, RateLimited, Misconfigured, IntakeClosed, StoreUnavailable, LeaseLost)
+_OUTAGES = (
+    errors.Unavailable,
+    errors.RateLimited,
+    errors.Misconfigured,
+    errors.IntakeClosed,
+    errors.StoreUnavailable,
+    LeaseLost,
+)
 """These errors end the pass. Any other concerns only the orders of its request."""
 
 
@@ -123,8 +119,8 @@ class OrderQueue:
                 self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
                 try:
                     incident = self._send(partial(self._report, outcome.order, parcel), lease)
-                except (Transient, Poison) as error:
-                    if not isinstance(error, OutcomeUnknown):  # the shop has executed nothing
+                except (errors.Transient, errors.Poison) as error:
+                    if not isinstance(error, errors.OutcomeUnknown):  # the shop has executed nothing
                         row = replace(row, writing=0, writing_until=None)
                     raise
                 yield Entry(outcome.label, "report", describe_parcel(parcel))
@@ -160,13 +156,13 @@ class OrderQueue:
         lease.check()
         try:
             self.calls.call(write)
-        except Incident as incident:
+        except errors.Incident as incident:
             return str(incident)
         return ""
 
     def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
         """Schedule a retry: at once if other orders shared the request, and otherwise with a growing delay."""
-        if isinstance(error, OrderwrightError):
+        if isinstance(error, errors.OrderwrightError):
             reason, message = split_quote(str(error))
         else:
             reason = type(error).__name__
@@ -177,7 +173,7 @@ class OrderQueue:
         if message and row.order_id and reason not in row.problem:  # not again for each retry
             self.orders.comment(label, f"The shop {self.name} replied: {message}")
         failures = row.failures + 1
-        is_lasting = failures >= FAILURES_BEFORE_PROBLEM or (is_alone and not isinstance(error, Transient))
+        is_lasting = failures >= FAILURES_BEFORE_PROBLEM or (is_alone and not isinstance(error, errors.Transient))
         problem = f"Order {label} of the shop {self.name} is not synchronized: {reason}"
         return Outcome(
             row=replace(row, failures=failures, problem=problem if is_lasting else row.problem),

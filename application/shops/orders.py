@@ -21,15 +21,8 @@ from orderwright.application.intake.imported_orders import (
 from orderwright.application.orders.add_comment import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
-from orderwright.application.shops import restored_orders
+from orderwright.application.shops import conversion, restored_orders
 from orderwright.application.shops.api import OrderSnapshot
-from orderwright.application.shops.conversion import (
-    conversion_warnings,
-    describe_refusal,
-    service_doubt,
-    to_submission,
-    unreadable_amounts,
-)
 from orderwright.application.shops.order_sync import SyncResult, SyncShopOrder
 from orderwright.application.shops.pass_report import Outcome
 from orderwright.application.submission import OrderSubmission, Refusal
@@ -115,9 +108,8 @@ class ShopOrders:
             problem = "has the ID of another order that was imported earlier; the shop may have been restored"
             problem += ". Create the order again in the shop, and cancel this one"
             return self._not_imported(row, order, problem=problem)
-        is_cancelled = (
-            result.view.order.is_ending() and not result.view.order.cancelling and result.view.order.cancelled
-        )
+        state = result.view.order
+        is_cancelled = state.is_ending() and not state.cancelling and state.cancelled
         if order and is_cancelled:
             continued = self._continue(row, order, result)
             if continued:
@@ -218,7 +210,7 @@ class ShopOrders:
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
         is_missed = order.status == "completed" and was_open
         has_goods = any(line.quantity > line.refunded for line in order.lines)
-        is_unreadable = not order.lines and order.status not in ENDED and unreadable_amounts(order)
+        is_unreadable = not order.lines and order.status not in ENDED and conversion.unreadable_amounts(order)
         if not has_goods and not is_unreadable and order.status not in ENDED:
             is_all_refunded = order.lines and order.status == "open" and order.created_at >= cursor.start
             return self._not_imported(row, order, problem=_LEFT_OPEN if is_all_refunded else "", why="nothing to ship")
@@ -230,10 +222,10 @@ class ShopOrders:
             problem = f"is {order.reason}" if order.needs_attention else ""
             return self._not_imported(row, order, problem=problem, why=order.reason or order.status)
         try:
-            submission = to_submission(order, self._options)
+            submission = conversion.to_submission(order, self._options)
         except Refusal as refusal:
             return self._refused(row, order, refusal)
-        doubt = service_doubt(order, self._options) if order.status == "open" else ""
+        doubt = conversion.service_doubt(order, self._options) if order.status == "open" else ""
         return self._not_imported(row, order, problem=doubt) if doubt else submission
 
     def _import(
@@ -242,7 +234,9 @@ class ShopOrders:
         """Accept the orders in one commit, held if there is an `incident`. Link one that another source just stored."""
         if self._intake is None:
             for row, order, submission in new:
-                detail = "; ".join([_describe(order, submission), *conversion_warnings(order, self._options)])
+                detail = "; ".join(
+                    [_describe(order, submission), *conversion.conversion_warnings(order, self._options)]
+                )
                 yield replace(self._not_imported(row, order), action="import", detail=detail)
             return
         self._importing = {
@@ -254,7 +248,7 @@ class ShopOrders:
             linked = replace(row, order_id=encode_id(outcome.order_id or ""))
             if isinstance(outcome, Accepted):
                 result = self._importing[linked.order_id].results[-1]
-                warnings = conversion_warnings(order, self._options)
+                warnings = conversion.conversion_warnings(order, self._options)
                 if warnings:
                     self.comment(outcome.order_id, f"Import {'; '.join(warnings)}")
                 detail = "; ".join([_describe(order, submission), *_summaries(result.changes), *warnings])
@@ -275,7 +269,7 @@ class ShopOrders:
         return command.decide(view, context) if command else ()
 
     def _refused(self, row: ShopOrderRow, order: OrderSnapshot, refusal: Refusal) -> Outcome:
-        problem = f"cannot be imported: {describe_refusal(refusal)}" if order.status == "open" else ""
+        problem = f"cannot be imported: {conversion.describe_refusal(refusal)}" if order.status == "open" else ""
         return self._not_imported(row, order, problem=problem, why=order.status)
 
     def _not_imported(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:

@@ -8,14 +8,7 @@ from datetime import timedelta
 from itertools import islice
 from typing import Self
 
-from orderwright.application.commands.stock_command import (
-    StockBatchCommand,
-    StockCommand,
-    StockContext,
-    StockPlan,
-    StockQuantityCommand,
-    check_warehouse,
-)
+from orderwright.application.commands import stock_command
 from orderwright.application.commands.validation import positive
 from orderwright.application.stock.transfer_history import TransferHistory
 from orderwright.application.submission import parse_note
@@ -29,7 +22,7 @@ SIMILAR_DELIVERY_AGE = timedelta(days=31)
 
 
 @dataclass(frozen=True)
-class ReceiveDelivery(StockBatchCommand):
+class ReceiveDelivery(stock_command.StockBatchCommand):
     """Add all goods of a supplier's delivery to the stock in one transaction.
 
     Workers then allocate the new stock to backordered orders.
@@ -60,7 +53,7 @@ class ReceiveDelivery(StockBatchCommand):
         for number, row in enumerate(rows, 1):
             match row:
                 case (str(warehouse), str(sku), quantity):
-                    check_warehouse(warehouse, f"item {number}: warehouse")
+                    stock_command.check_warehouse(warehouse, f"item {number}: warehouse")
                     sku = id_encoding.validate_id(sku, f"item {number}: sku")
                     totals[warehouse, sku] += positive(quantity, f"item {number}: quantity")
                 case _:
@@ -70,12 +63,12 @@ class ReceiveDelivery(StockBatchCommand):
                     )
         object.__setattr__(self, "items", tuple((*key, quantity) for key, quantity in totals.items()))
 
-    def parts(self) -> Sequence[StockCommand]:
+    def parts(self) -> Sequence[stock_command.StockCommand]:
         return [ReceiveStock(*item, delivery=self.delivery, part=self.part) for item in self.items]
 
 
 @dataclass(frozen=True, kw_only=True)
-class ReceiveStock(StockQuantityCommand):
+class ReceiveStock(stock_command.StockQuantityCommand):
     """Add units of one SKU from a supplier's delivery to the stock.
 
     Workers then allocate the units to backordered orders. They do so immediately, unless the `consolidation_window_s`
@@ -110,7 +103,7 @@ class ReceiveStock(StockQuantityCommand):
         return self.part
 
     @classmethod
-    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+    def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         history = TransferHistory(commands[0].delivery, commands, context)  # a batch is one delivery
         return [_plan_receipt(receipt, history, context) for receipt in commands]
 
@@ -124,7 +117,7 @@ class ReceiveStock(StockQuantityCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class AdjustStock(StockQuantityCommand):
+class AdjustStock(stock_command.StockQuantityCommand):
     """Correct the stock on hand: add units that were found, or write off lost units with a negative quantity.
 
     If too few units remain for all orders, the orders that have progressed least lose their allocated stock first.
@@ -150,11 +143,11 @@ class AdjustStock(StockQuantityCommand):
         object.__setattr__(self, "reason", parse_note(self.reason.strip(), "reason"))
 
     @classmethod
-    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+    def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         plans = []
         for command in commands:
             adjust = stocks.Adjust(quantity=command.quantity, reason=command.reason, by=context.actor, at=context.now)
-            plans.append(StockPlan([(command.stream(), adjust)]))
+            plans.append(stock_command.StockPlan([(command.stream(), adjust)]))
         return plans
 
     def conflict(self, earlier: stocks.StockAdjusted) -> str:
@@ -166,7 +159,7 @@ class AdjustStock(StockQuantityCommand):
         )
 
 
-def similar_deliveries(receipts: Sequence[ReceiveStock], context: StockContext) -> list[str]:
+def similar_deliveries(receipts: Sequence[ReceiveStock], context: stock_command.StockContext) -> list[str]:
     """Return the IDs under which these SKUs were recently received, and that are other spellings of this one."""
     name = receipts[0].delivery
     store = context.store.stock
@@ -180,13 +173,15 @@ def _alphanumeric(delivery: str) -> str:
     return "".join(filter(str.isalnum, delivery.casefold()))
 
 
-def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: StockContext) -> StockPlan:
+def _plan_receipt(
+    receipt: ReceiveStock, history: TransferHistory, context: stock_command.StockContext
+) -> stock_command.StockPlan:
     """Plan a supplier's receipt or, if the delivery ID names a transfer, the events that take the units from it."""
     transfer = history.find(receipt)
     if transfer is None:
         receive = stocks.Receive(quantity=receipt.quantity, delivery=receipt.delivery, at=context.now)
         notice = _unexpected_units(receipt, context, is_announced=bool(history.announcements))
-        return StockPlan([(receipt.stream(), receive)], notice)
+        return stock_command.StockPlan([(receipt.stream(), receive)], notice)
     quantity = positive(receipt.quantity, "quantity")
     surplus = quantity - transfer.unreceived()
     origin = transfer.first.origin
@@ -203,10 +198,10 @@ def _plan_receipt(receipt: ReceiveStock, history: TransferHistory, context: Stoc
         if isinstance(event, stocks.StockCountRequested) and not is_explained:
             notices.append(count_notice(receipt.sku, warehouse))
     based_on = {stream: history.version(stream) for stream, _ in changes}
-    return StockPlan(changes, "; ".join(notices), based_on)
+    return stock_command.StockPlan(changes, "; ".join(notices), based_on)
 
 
-def _unexpected_units(receipt: ReceiveStock, context: StockContext, *, is_announced: bool) -> str:
+def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext, *, is_announced: bool) -> str:
     """Name any excess units, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
     name = receipt.delivery
     sku = receipt.sku

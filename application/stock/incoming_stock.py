@@ -6,15 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Self
 
+from orderwright.application.commands import stock_command
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.stock_command import (
-    BATCH_SIZE,
-    StockCommand,
-    StockContext,
-    StockPlan,
-    StockQuantityCommand,
-    check_warehouse,
-)
 from orderwright.application.commands.validation import not_negative, positive
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.stock_cache import StockCache
@@ -29,7 +22,7 @@ MAX_YEARS_AWAY = 5
 
 
 @dataclass(frozen=True, kw_only=True)
-class ExpectStock(StockQuantityCommand):
+class ExpectStock(stock_command.StockQuantityCommand):
     """Announce a supplier's delivery of one SKU, or change its quantity or date.
 
     Expected units give backorders their dates, but are never allocated. `ReceiveStock` with the same delivery ID
@@ -59,20 +52,20 @@ class ExpectStock(StockQuantityCommand):
         return self.delivery
 
     @classmethod
-    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+    def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         received = context.store.stock.received([(command.stream(), command.delivery) for command in commands])
         bundles = context.new_bundles(commands)
         for command in commands:
             command.refuse_bundle(bundles)
         return [command._plan(received.get((command.stream(), command.delivery), 0), context) for command in commands]  # noqa: SLF001
 
-    def _plan(self, received: int, context: StockContext) -> StockPlan:
+    def _plan(self, received: int, context: stock_command.StockContext) -> stock_command.StockPlan:
         stream = self.stream()
         expect = _expect(self, context, received=received)
         notice = f"{received} x {self.sku} of delivery {self.delivery} were already received" if received else ""
         if self.date and self.date < context.now.date() - dt.timedelta(days=1):  # a day's margin for the time zone
             notice = "; ".join(filter(None, [notice, "that day has passed, so the delivery is overdue"]))
-        return StockPlan([(stream, expect)], notice, {stream: context.stock.version(stream)})
+        return stock_command.StockPlan([(stream, expect)], notice, {stream: context.stock.version(stream)})
 
     def conflict(self, earlier: stocks.StockExpected) -> str:
         if earlier.quantity == self.quantity and self.date in {None, earlier.expected_on}:
@@ -81,7 +74,7 @@ class ExpectStock(StockQuantityCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class TransferStock(StockQuantityCommand):
+class TransferStock(stock_command.StockQuantityCommand):
     """Send units that no order needs to another warehouse.
 
     The units are in transit until `ReceiveStock` records them with the same delivery ID, at any warehouse.
@@ -106,7 +99,7 @@ class TransferStock(StockQuantityCommand):
     def __post_init__(self) -> None:
         super().__post_init__()
         positive(self.quantity, "quantity")
-        check_warehouse(self.destination, "destination")
+        stock_command.check_warehouse(self.destination, "destination")
         if self.destination == self.warehouse:
             raise CommandRefused("must differ from the warehouse that sends the units", field="destination")
         _check_delivery(self)
@@ -119,7 +112,7 @@ class TransferStock(StockQuantityCommand):
         return self.destination
 
     @classmethod
-    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+    def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         used = context.store.stock.received([(item.stream(item.destination), item.delivery) for item in commands])
         plans = []
         for command in commands:
@@ -133,7 +126,7 @@ class TransferStock(StockQuantityCommand):
             sent = _transfer(command.quantity, command.delivery, command.destination, context)
             expected = _expect(command, context, origin=command.warehouse)
             based_on = {target: context.stock.version(target)}
-            plans.append(StockPlan([(command.stream(), sent), (target, expected)], based_on=based_on))
+            plans.append(stock_command.StockPlan([(command.stream(), sent), (target, expected)], based_on=based_on))
         return plans
 
     def conflict(self, earlier: stocks.StockTransferred) -> str:
@@ -146,7 +139,7 @@ class TransferStock(StockQuantityCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class CancelIncomingStock(StockCommand):
+class CancelIncomingStock(stock_command.StockCommand):
     """Record that the outstanding units of a delivery or transfer will not arrive.
 
     Args:
@@ -171,26 +164,26 @@ class CancelIncomingStock(StockCommand):
         return self.delivery
 
     @classmethod
-    def plan(cls, commands: Sequence[Self], context: StockContext) -> Sequence[StockPlan]:
+    def plan(cls, commands: Sequence[Self], context: stock_command.StockContext) -> Sequence[stock_command.StockPlan]:
         known = context.store.stock.received([(command.stream(), command.delivery) for command in commands])
         for command in commands:
             if (command.stream(), command.delivery) not in known:
                 raise NotFound(f"{command.warehouse} never expected {command.sku} in delivery {command.delivery}")
-        returned = defaultdict[str, list[StockCommand]](list)
+        returned = defaultdict[str, list[stock_command.StockCommand]](list)
         for command in commands:
             if command.lost is False:
                 returned[command.delivery].append(command)
         histories = {delivery: TransferHistory(delivery, items, context) for delivery, items in returned.items()}
         return [command._plan(context, histories.get(command.delivery)) for command in commands]  # noqa: SLF001
 
-    def _plan(self, context: StockContext, history: TransferHistory | None) -> StockPlan:
+    def _plan(self, context: stock_command.StockContext, history: TransferHistory | None) -> stock_command.StockPlan:
         """End the delivery. A transfer's units return to its origin, where they are written off if they are lost."""
         stream = self.stream()
         incoming = context.stock[stream].incoming.get(self.delivery)
         if incoming is None and self.lost is not None:
             raise CommandRefused(f"no units of {self.sku} in delivery {self.delivery} are in transit", field="delivery")
         if incoming is None:
-            return StockPlan(notice=f"no units of {self.sku} in delivery {self.delivery} are outstanding")
+            return stock_command.StockPlan(notice=f"no units of {self.sku} in delivery {self.delivery} are outstanding")
         if incoming.origin and self.lost is None:
             raise CommandRefused(
                 f"{incoming.outstanding} x {self.sku} are in transit from {incoming.origin}; say whether they are lost "
@@ -221,7 +214,7 @@ class CancelIncomingStock(StockCommand):
                 request = stocks.StockCountRequested(delivery=self.delivery, at=at)
                 changes.append((origin, stocks.Record(event=request)))
                 notice = count_notice(self.sku, incoming.origin)
-        return StockPlan(changes, notice, based_on)
+        return stock_command.StockPlan(changes, notice, based_on)
 
     def conflict(self, earlier: stocks.IncomingStockCancelled) -> str:
         if earlier.lost == bool(self.lost):
@@ -234,7 +227,7 @@ def outstanding_deliveries(handler: CommandHandler, delivery: str, warehouse: st
     delivery = id_encoding.validate_id(delivery, "delivery")
     store = handler.store
     found = []
-    for streams in batches(store.stock.announcements(delivery), BATCH_SIZE):
+    for streams in batches(store.stock.announcements(delivery), stock_command.BATCH_SIZE):
         cache = StockCache(store.stock, store.now, save_snapshots=False)
         cache.read(streams)
         book = cache.book(streams)
@@ -249,7 +242,7 @@ def outstanding_deliveries(handler: CommandHandler, delivery: str, warehouse: st
 
 
 def _expect(
-    command: ExpectStock | TransferStock, context: StockContext, *, received: int = 0, origin: str = ""
+    command: ExpectStock | TransferStock, context: stock_command.StockContext, *, received: int = 0, origin: str = ""
 ) -> stocks.Expect:
     if command.date and abs(command.date.year - context.now.year) > MAX_YEARS_AWAY:
         raise CommandRefused(f"{command.date} is more than {MAX_YEARS_AWAY} years away; check the year", field="date")
@@ -264,7 +257,9 @@ def _expect(
     )
 
 
-def _transfer(quantity: int, delivery: str, destination: str, context: StockContext) -> stocks.TransferOut:
+def _transfer(
+    quantity: int, delivery: str, destination: str, context: stock_command.StockContext
+) -> stocks.TransferOut:
     return stocks.TransferOut(
         quantity=quantity, delivery=delivery, destination=destination, by=context.actor, at=context.now
     )

@@ -86,8 +86,10 @@ class ProductQuery:
         patterns = {word: _in_any_case(word) for word in text.split()}
         if len(found) < limit:
             by_name = [decode_id(sku) for sku in models.skus_named(patterns, limit=limit)]
-            overridden = [sku for sku, name in self.configured.items() if name and _matches_all(patterns, name)]
-            found += sorted([*by_name, *overridden])
+            for sku, name in self.configured.items():
+                if name and all(re.search(pattern, name) for pattern in patterns.values()):
+                    by_name.append(sku)
+            found += sorted(by_name)
         return list(dict.fromkeys(found))[:limit]
 
     def suggest(self, text: str, limit: int) -> list[Product]:
@@ -141,7 +143,3 @@ def _typing_errors(sku: str) -> set[str]:
 def _in_any_case(word: str) -> str:
     """Return a regular expression that lists both cases, because a database's locale may know only ASCII letters."""
     return "".join(f"(?:{char.lower()}|{char.upper()})" if char.isalpha() else re.escape(char) for char in word)
-
-
-def _matches_all(patterns: Mapping[str, str], name: str) -> bool:
-    return all(re.search(pattern, name) for pattern in patterns.values())

@@ -3,21 +3,13 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import chain
-from typing import TYPE_CHECKING, get_args
+from typing import get_args
 
 from orderwright.application.projections.query_interface import StockRow
-from orderwright.application.queries.point_in_time import (
-    AsOf,
-    HistoryStore,
-    check_position,
-    read_history,
-)
+from orderwright.application.queries.point_in_time import AsOf, HistoryStore, check_position, read_history
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.stock import BookingEvent, Ledger, StockCounted, StockEvent, movements
 from orderwright.domain.streams import warehouse_and_sku
-
-if TYPE_CHECKING:
-    from datetime import datetime
 
 
 def stock_as_of(
@@ -28,7 +20,7 @@ def stock_as_of(
     ledgers: defaultdict[tuple[str, str], Ledger] = defaultdict(Ledger)
     totals: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     booked = set[tuple[str, str]]()
-    updated: dict[tuple[str, str], datetime] = {}
+    updated = {}
     for recorded in chain.from_iterable(read_history(store, get_args(StockEvent), until=as_of)):
         key = warehouse_and_sku(recorded.stream)
         if warehouse not in {None, key[0]} or sku not in {None, key[1]}:

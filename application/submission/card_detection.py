@@ -124,16 +124,12 @@ def _candidate_numbers(text: str) -> Iterator[str]:
     yield from _UNGROUPED.findall(text)
     for pattern in (_AMEX_GROUPS, _SPACED_DIGITS):
         for match in pattern.finditer(text):
-            yield _digits(match.group())
+            yield re.sub(r"\D", "", match.group())
     for match in _GROUPS_OF_FOUR.finditer(text):
         groups = match.group().split(match.group(1))
         if len(groups) <= _MAX_GROUPS:
             yield "".join(groups[:4])
             yield "".join(groups[:5])
-
-
-def _digits(text: str) -> str:
-    return re.sub(r"\D", "", text)
 
 
 def _passes_luhn(number: str) -> bool:

@@ -10,17 +10,9 @@ from typing import Any
 from pydantic import BaseModel
 
 from orderwright.application.files.text_files import detect_encoding, strip_invisible
-from orderwright.application.submission.schema import Fee, Line, OrderSubmission, Payment, Settled, ShipTo
+from orderwright.application.submission.schema import NESTED_MODELS, OrderSubmission
 
 _BREAKS = re.compile(r"[\t\n\v\f\r\x85\u2028\u2029]+")
-_NESTED_MODELS: Mapping[str, type[BaseModel]] = {
-    "lines": Line,
-    "ship_to": ShipTo,
-    "bill_to": ShipTo,
-    "payment": Payment,
-    "fees": Fee,
-    "settled": Settled,
-}
 _VERBATIM_FIELDS = frozenset(
     {
         "order_id",
@@ -66,8 +58,8 @@ def _normalize_value(name: str, value: object) -> object:
         return value if name in _VERBATIM_FIELDS else one_line(value)
     if isinstance(value, dict) and name == "fields":
         return {key: _normalize_value("", text) for key, text in value.items() if not _is_empty(key, text)}
-    if isinstance(value, dict) and name in _NESTED_MODELS:
-        return _normalize_object(value, _NESTED_MODELS[name])
+    if isinstance(value, dict) and name in NESTED_MODELS:
+        return _normalize_object(value, NESTED_MODELS[name])
     if isinstance(value, list):
         return [_normalize_value(name, part) for part in value]
     return value

@@ -21,6 +21,7 @@ from orderwright.application.submission.card_detection import find_card
 from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
 from orderwright.application.submission.totals import amount_errors
+from orderwright.application.submission.validation_errors import FieldError, Refusal, unreadable
 from orderwright.domain.order import Service
 
 MAX_BYTES = MAX_BODY_BYTES
@@ -41,10 +42,10 @@ NOT_UTF8 = "is not UTF-8, so non-ASCII characters cannot be decoded reliably; sa
 def parse_order(raw: bytes) -> OrderSubmission:
     """Parse and validate one order. Raise `Refusal` listing the invalid fields."""
     if len(raw) > MAX_BYTES:
-        raise validation_errors.unreadable(f"is longer than {MAX_BYTES} bytes", order_id=_order_id_in(raw))
+        raise unreadable(f"is longer than {MAX_BYTES} bytes", order_id=_order_id_in(raw))
     for delimiter, limit, noun in _STRUCTURE_LIMITS:
         if raw.count(delimiter) > limit and _JSON_STRING.sub(b"", raw).count(delimiter) > limit:
-            raise validation_errors.unreadable(
+            raise unreadable(
                 f"has more than {limit} {noun}, which is the limit for an order", order_id=_order_id_in(raw)
             )
     try:
@@ -53,7 +54,7 @@ def parse_order(raw: bytes) -> OrderSubmission:
         raw = as_utf8(raw)
         order = _parse_normalized(raw, invalid)
     if errors := list(_document_errors(order, raw)):
-        raise validation_errors.Refusal(errors, order_id=_displayable_id(order.order_id))
+        raise Refusal(errors, order_id=_displayable_id(order.order_id))
     return order
 
 
@@ -63,10 +64,10 @@ def encode_order(order: Mapping[str, Any]) -> bytes:
         return orjson.dumps(order)
     except orjson.JSONEncodeError:
         order_id = _displayable_id(order.get("order_id"))
-        raise validation_errors.Refusal([_unserializable(order, ())], order_id=order_id, undecodable=True) from None
+        raise Refusal([_unserializable(order, ())], order_id=order_id, undecodable=True) from None
 
 
-def _unserializable(value: object, path: tuple[int | str, ...]) -> validation_errors.FieldError:
+def _unserializable(value: object, path: tuple[int | str, ...]) -> FieldError:
     """Locate the part of `value` that cannot be encoded, and name its type."""
     children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
     for key, child in children if len(path) < _MAX_DEPTH else ():
@@ -79,24 +80,22 @@ def _unserializable(value: object, path: tuple[int | str, ...]) -> validation_er
     advice = (
         "use an int, with amounts in cents" if isinstance(value, Number) else "use Unicode text and plain JSON types"
     )
-    return validation_errors.FieldError(
-        field=validation_errors.pointer(path), reason=f"{kind} is not JSON serializable; {advice}"
-    )
+    return FieldError(field=validation_errors.pointer(path), reason=f"{kind} is not JSON serializable; {advice}")
 
 
-def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[validation_errors.FieldError]:
+def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]:
     if has_duplicate_keys(raw, order):
-        yield validation_errors.FieldError(
+        yield FieldError(
             field=validation_errors.ROOT, reason="has a field twice in the same object; remove the duplicate"
         )
     yield from amount_errors(order)
     is_pickup = order.service is Service.PICK_UP
     if order.pickup_at and not is_pickup:
-        yield validation_errors.FieldError(field="pickup_at", reason='is allowed only if service is "pick-up"')
+        yield FieldError(field="pickup_at", reason='is allowed only if service is "pick-up"')
     if order.ship_to is None and not is_pickup and not (order.bill_to and all(line.digital for line in order.lines)):
-        yield validation_errors.FieldError(field="ship_to", reason="is missing")
+        yield FieldError(field="ship_to", reason="is missing")
     if path := find_card(order):
-        yield validation_errors.FieldError(field=validation_errors.pointer(path), reason=validation_errors.CARD_DATA)
+        yield FieldError(field=validation_errors.pointer(path), reason=validation_errors.CARD_DATA)
 
 
 def _parse_normalized(raw: bytes, invalid: ValidationError) -> OrderSubmission:
@@ -113,16 +112,16 @@ def _parse_normalized(raw: bytes, invalid: ValidationError) -> OrderSubmission:
         raise validation_errors.refusal_of(error, order_id=_displayable_id(order_id)) from None
 
 
-def _unreadable(raw: bytes, invalid: ValidationError) -> validation_errors.Refusal:
+def _unreadable(raw: bytes, invalid: ValidationError) -> Refusal:
     """Build an error that explains why the input is not JSON."""
     if not raw.strip():
-        return validation_errors.unreadable("is empty")
+        return unreadable("is empty")
     if raw.startswith(_COMPRESSED):
-        return validation_errors.unreadable("is compressed; send it uncompressed")
+        return unreadable("is compressed; send it uncompressed")
     try:
         raw.decode()
     except UnicodeDecodeError:
-        return validation_errors.unreadable(NOT_UTF8, order_id=_order_id_in(raw))
+        return unreadable(NOT_UTF8, order_id=_order_id_in(raw))
     return validation_errors.refusal_of(invalid, order_id=_order_id_in(raw))
 
 

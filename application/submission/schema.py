@@ -7,6 +7,7 @@ The models validate only individual fields. To validate a whole order, call `par
 directly.
 """
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Annotated
 
@@ -96,164 +97,153 @@ class Part(BaseModel):
 class Line(Part):
     """An order line: a quantity of one SKU. A SKU may appear in several lines."""
 
-    sku: Annotated[Key, Field(description="The product's SKU.", examples=["TEA-500"])]
-    quantity: Annotated[int, Field(ge=1, le=MAX_QUANTITY, description="Number of units.", examples=[2])]
-    amount: Annotated[Amount, Field(description="Total price of the line, in minor units.", examples=[2590])]
-    name: Annotated[Text | None, Field(description="Product name.", examples=["Tea, 500 g"])] = None
-    tax: Annotated[Amount, Field(description="Tax included in `amount`.")] = 0
-    discount: Annotated[Amount, Field(description="Discount already deducted from `amount`.")] = 0
-    weight_g: Annotated[int, Field(ge=0, le=MAX_WEIGHT, description="Total weight of the line, in grams.")] = 0
-    digital: Annotated[
-        bool, Field(description="True for items that are not shipped, such as downloads or vouchers.")
-    ] = False
-    text: Annotated[
-        Note | None, Field(description="Personalization text, such as an engraving.", examples=["For Charles"])
-    ] = None
-    line_id: Annotated[
-        Key | None, Field(description="Your shop's ID of this line, for the shipments report.", examples=["8812"])
-    ] = None
+    sku: Key = Field(description="The product's SKU.", examples=["TEA-500"])
+    quantity: int = Field(ge=1, le=MAX_QUANTITY, description="Number of units.", examples=[2])
+    amount: Amount = Field(description="Total price of the line, in minor units.", examples=[2590])
+    name: Text | None = Field(default=None, description="Product name.", examples=["Tea, 500 g"])
+    tax: Amount = Field(default=0, description="Tax included in `amount`.")
+    discount: Amount = Field(default=0, description="Discount already deducted from `amount`.")
+    weight_g: int = Field(default=0, ge=0, le=MAX_WEIGHT, description="Total weight of the line, in grams.")
+    digital: bool = Field(
+        default=False, description="True for items that are not shipped, such as downloads or vouchers."
+    )
+    text: Note | None = Field(
+        default=None, description="Personalization text, such as an engraving.", examples=["For Charles"]
+    )
+    line_id: Key | None = Field(
+        default=None, description="Your shop's ID of this line, for the shipments report.", examples=["8812"]
+    )
 
 
 class ShipTo(Part):
     """A shipping or billing address."""
 
-    name: Annotated[Text, Field(description="Name of the person or company.", examples=["Ada Byron"])]
-    street: Annotated[Text, Field(description="Street and number.", examples=["12 St James's Square"])]
-    city: Annotated[Text, Field(examples=["London"])]
-    country: Annotated[Country, Field(description="ISO 3166 alpha-2 code.", examples=["GB"])]
-    region: Annotated[Text | None, Field(description="State, province or county.")] = None
-    postal_code: Annotated[Text | None, Field(max_length=32, examples=["SW1Y 4JH"])] = None
-    company: Annotated[Text | None, Field(description="Company name, if `name` is a person.")] = None
-    street2: Annotated[Text | None, Field(description="Second address line: apartment, floor, building or c/o.")] = None
+    name: Text = Field(description="Name of the person or company.", examples=["Ada Byron"])
+    street: Text = Field(description="Street and number.", examples=["12 St James's Square"])
+    city: Text = Field(examples=["London"])
+    country: Country = Field(description="ISO 3166 alpha-2 code.", examples=["GB"])
+    region: Text | None = Field(default=None, description="State, province or county.")
+    postal_code: Text | None = Field(default=None, max_length=32, examples=["SW1Y 4JH"])
+    company: Text | None = Field(default=None, description="Company name, if `name` is a person.")
+    street2: Text | None = Field(default=None, description="Second address line: apartment, floor, building or c/o.")
 
 
 class Payment(Part):
     """The payment method, as a payment gateway token. Card data is never accepted."""
 
-    token: Annotated[
-        str,
-        Field(pattern=TOKEN_PATTERN, max_length=256, description="Payment gateway token.", examples=["tok_1NvX"]),
-    ]
+    token: str = Field(
+        pattern=TOKEN_PATTERN, max_length=256, description="Payment gateway token.", examples=["tok_1NvX"]
+    )
 
 
 class Fee(Part):
     """A charge in addition to the goods and shipping."""
 
-    name: Annotated[Label, Field(examples=["Gift wrapping"])]
+    name: Label = Field(examples=["Gift wrapping"])
     amount: Amount
 
 
 class Settled(Part):
     """A part of the total that is paid outside the payment gateway."""
 
-    by: Annotated[
-        Label,
-        Field(
-            description="The party or payment method that covers this amount.", examples=["Marketplace", "Gift card"]
-        ),
-    ]
+    by: Label = Field(
+        description="The party or payment method that covers this amount.", examples=["Marketplace", "Gift card"]
+    )
     amount: Amount
 
 
 class OrderSubmission(Part):
     """An order submitted by a shop."""
 
-    order_id: Annotated[
-        Key,
-        Field(
-            description="Your unique order ID. Resubmitting the same order with this ID is safe and has no effect.",
-            examples=["SHOP-2026-000123"],
-        ),
-    ]
-    customer_id: Annotated[
-        CustomerId | None,
-        Field(
-            description="Your customer ID, which may be an email address. Omit it for guest orders.",
-            examples=["C-4711"],
-        ),
-    ] = None
-    currency: Annotated[Currency, Field(description="ISO 4217 currency code for all amounts.", examples=["EUR"])]
-    lines: Annotated[tuple[Line, ...], Field(min_length=1, max_length=MAX_LINES)]
-    shipping: Annotated[Amount, Field(description="The shipping fee; 0 if free.", examples=[490])]
-    total: Annotated[
-        int,
-        Field(
-            ge=0,
-            le=MAX_TOTAL,
-            description="Sum of all lines, `shipping`, `fees` and `tax`, minus `discount`, in minor units.",
-            examples=[3080],
-        ),
-    ]
-    ship_to: Annotated[
-        ShipTo | None,
-        Field(description="Shipping address. Optional for store pickup, and for digital orders with `bill_to`."),
-    ] = None
-    payment: Annotated[
-        Payment | None,
-        Field(description="Payment method. Required unless the order is free or fully covered by `settled`."),
-    ] = None
-    shipping_policy: Annotated[
-        ShippingPolicy,
-        Field(
-            description="How to handle out-of-stock items: ship them later, wait for all items, or cancel them.",
-        ),
-    ] = ShippingPolicy.PARTIAL
-    note: Annotated[Note | None, Field(description="Single-line order note.", examples=["Leave at the door"])] = None
-    email: Annotated[Email | None, Field(examples=["ada@example.com"])] = None
-    phone: Annotated[Text | None, Field(max_length=50, examples=["+44 20 7946 0018"])] = None
-    bill_to: Annotated[ShipTo | None, Field(description="Billing address, if different from `ship_to`.")] = None
-    language: Annotated[
-        Language | None, Field(description="BCP 47 language tag for customer emails.", examples=["pt-BR"])
-    ] = None
-    tax: Annotated[Amount, Field(description="Order-level tax that is not already included in the other amounts.")] = 0
-    shipping_tax: Annotated[
-        Amount, Field(description="The part of `tax` that is on shipping. It is captured and refunded with shipping.")
-    ] = 0
-    discount: Annotated[
-        Amount, Field(description="Order-level discount that is not already deducted from the other amounts.")
-    ] = 0
-    fees: Annotated[tuple[Fee, ...], Field(max_length=MAX_PARTS)] = ()
-    settled: Annotated[
-        tuple[Settled, ...],
-        Field(max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."),
-    ] = ()
-    service: Annotated[Service, Field(description="Shipping service level, or `pick-up` for store pickup.")] = (
-        Service.STANDARD
+    order_id: Key = Field(
+        description="Your unique order ID. Resubmitting the same order with this ID is safe and has no effect.",
+        examples=["SHOP-2026-000123"],
     )
-    pickup_at: Annotated[
-        Key | None,
-        Field(description="For store pickup, the store's warehouse ID. Defaults to the first configured warehouse."),
-    ] = None
-    not_before: Annotated[
-        Timestamp | None,
-        Field(description="For preorders, the earliest time to charge or ship.", examples=["2026-12-24"]),
-    ] = None
-    gift_message: Annotated[
-        Note | None, Field(description="Gift message to include in the parcel.", examples=["Happy birthday!"])
-    ] = None
-    ordered_at: Annotated[
-        Timestamp | None,
-        Field(description="Time at which the customer placed the order.", examples=["2026-12-06T10:37:31-05:00"]),
-    ] = None
-    shop: Annotated[
-        Label | None, Field(description="Name of the shop that an imported order came from.", examples=["Shopify"])
-    ] = None
-    shop_order_id: Annotated[
-        Key | None,
-        Field(description="An imported order's ID in the shop, for the shipments report.", examples=["6798481555755"]),
-    ] = None
-    shop_order_number: Annotated[
-        Key | None,
-        Field(description="Order number shown in the shop, used to detect repeated imports.", examples=["#1051"]),
-    ] = None
-    channel: Annotated[Label | None, Field(description="Sales channel.", examples=["web", "Amazon.de"])] = None
-    tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Custom tags.")] = ()
-    fields: Annotated[
-        dict[Label, Text],
-        Field(
-            default_factory=dict,  # much faster than copying a default value for every order
-            max_length=MAX_FIELDS,
-            description="Custom key-value metadata.",
-            examples=[{"PO number": "4500-17"}],
-        ),
-    ]
+    customer_id: CustomerId | None = Field(
+        default=None,
+        description="Your customer ID, which may be an email address. Omit it for guest orders.",
+        examples=["C-4711"],
+    )
+    currency: Currency = Field(description="ISO 4217 currency code for all amounts.", examples=["EUR"])
+    lines: tuple[Line, ...] = Field(min_length=1, max_length=MAX_LINES)
+    shipping: Amount = Field(description="The shipping fee; 0 if free.", examples=[490])
+    total: int = Field(
+        ge=0,
+        le=MAX_TOTAL,
+        description="Sum of all lines, `shipping`, `fees` and `tax`, minus `discount`, in minor units.",
+        examples=[3080],
+    )
+    ship_to: ShipTo | None = Field(
+        default=None, description="Shipping address. Optional for store pickup, and for digital orders with `bill_to`."
+    )
+    payment: Payment | None = Field(
+        default=None, description="Payment method. Required unless the order is free or fully covered by `settled`."
+    )
+    shipping_policy: ShippingPolicy = Field(
+        default=ShippingPolicy.PARTIAL,
+        description="How to handle out-of-stock items: ship them later, wait for all items, or cancel them.",
+    )
+    note: Note | None = Field(default=None, description="Single-line order note.", examples=["Leave at the door"])
+    email: Email | None = Field(default=None, examples=["ada@example.com"])
+    phone: Text | None = Field(default=None, max_length=50, examples=["+44 20 7946 0018"])
+    bill_to: ShipTo | None = Field(default=None, description="Billing address, if different from `ship_to`.")
+    language: Language | None = Field(
+        default=None, description="BCP 47 language tag for customer emails.", examples=["pt-BR"]
+    )
+    tax: Amount = Field(default=0, description="Order-level tax that is not already included in the other amounts.")
+    shipping_tax: Amount = Field(
+        default=0, description="The part of `tax` that is on shipping. It is captured and refunded with shipping."
+    )
+    discount: Amount = Field(
+        default=0, description="Order-level discount that is not already deducted from the other amounts."
+    )
+    fees: tuple[Fee, ...] = Field(default=(), max_length=MAX_PARTS)
+    settled: tuple[Settled, ...] = Field(
+        default=(), max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."
+    )
+    service: Service = Field(
+        default=Service.STANDARD, description="Shipping service level, or `pick-up` for store pickup."
+    )
+    pickup_at: Key | None = Field(
+        default=None,
+        description="For store pickup, the store's warehouse ID. Defaults to the first configured warehouse.",
+    )
+    not_before: Timestamp | None = Field(
+        default=None, description="For preorders, the earliest time to charge or ship.", examples=["2026-12-24"]
+    )
+    gift_message: Note | None = Field(
+        default=None, description="Gift message to include in the parcel.", examples=["Happy birthday!"]
+    )
+    ordered_at: Timestamp | None = Field(
+        default=None, description="Time at which the customer placed the order.", examples=["2026-12-06T10:37:31-05:00"]
+    )
+    shop: Label | None = Field(
+        default=None, description="Name of the shop that an imported order came from.", examples=["Shopify"]
+    )
+    shop_order_id: Key | None = Field(
+        default=None,
+        description="An imported order's ID in the shop, for the shipments report.",
+        examples=["6798481555755"],
+    )
+    shop_order_number: Key | None = Field(
+        default=None, description="Order number shown in the shop, used to detect repeated imports.", examples=["#1051"]
+    )
+    channel: Label | None = Field(default=None, description="Sales channel.", examples=["web", "Amazon.de"])
+    tags: tuple[Label, ...] = Field(default=(), max_length=MAX_PARTS, description="Custom tags.")
+    fields: dict[Label, Text] = Field(
+        default_factory=dict,  # much faster than copying a default value for every order
+        max_length=MAX_FIELDS,
+        description="Custom key-value metadata.",
+        examples=[{"PO number": "4500-17"}],
+    )
+
+
+NESTED_MODELS: Mapping[str, type[Part]] = {
+    "lines": Line,
+    "ship_to": ShipTo,
+    "bill_to": ShipTo,
+    "payment": Payment,
+    "fees": Fee,
+    "settled": Settled,
+}
+"""The model of each order field that holds objects."""

@@ -24,17 +24,7 @@ MAX_ERRORS = 20
 MAX_INSPECTED = 1_000
 CARD_DATA = "card data is not accepted: remove it and send only the payment gateway's token as payment.token"
 
-_KNOWN_FIELDS = {
-    (): tuple(schema.OrderSubmission.model_fields),
-    ("lines",): tuple(schema.Line.model_fields),
-    ("ship_to",): tuple(schema.ShipTo.model_fields),
-    ("bill_to",): tuple(schema.ShipTo.model_fields),
-    ("payment",): tuple(schema.Payment.model_fields),
-    ("fees",): tuple(schema.Fee.model_fields),
-    ("settled",): tuple(schema.Settled.model_fields),
-}
 _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securitycode", "security_code")
-_PRICE_FIELDS = re.compile(r"price")
 _MONEY_FIELDS = frozenset({"amount", "shipping", "total", "tax", "discount"})
 _NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # at most four digits
 _SYNONYMS = {  # field names used by other systems, for suggestions
@@ -96,8 +86,6 @@ _MESSAGES = {
     "too_short": "must have at least {min_length} entry",
     "too_long": "must have at most {max_length} entries",
     "enum": "must be one of {expected}",
-    "unknown_currency": "must be an ISO 4217 currency code in uppercase, such as EUR",
-    "unknown_country": "must be an ISO 3166 country code of two uppercase letters, such as DE",
 }
 
 
@@ -165,7 +153,7 @@ def _translate(error: Mapping[str, Any]) -> FieldError:
         return FieldError(field=pointer(path[:-1]), reason=_unknown_field(path))
     if kind == "int_type" and path[-1] in _MONEY_FIELDS:
         return FieldError(field=pointer(path), reason="must be an integer in cents: 1990, not 19.90")
-    if kind == "timestamp":
+    if kind in {"timestamp", "unknown_currency", "unknown_country"}:
         return FieldError(field=pointer(path), reason=error["msg"])
     context = error.get("ctx", {})
     if kind in {"string_pattern_mismatch", "key"}:
@@ -192,17 +180,17 @@ def pointer(path: Sequence[int | str]) -> str:
 
 def _unknown_field(path: Sequence[int | str]) -> str:
     """Describe an unknown field and suggest the closest valid one."""
-    valid_fields = _KNOWN_FIELDS[tuple(part for part in path[:-1] if isinstance(part, str))]
+    model = schema.NESTED_MODELS[str(path[0])] if len(path) > 1 else schema.OrderSubmission
+    valid_fields = model.model_fields
     name = str(path[-1])
     lowercase = name.lower()[:64]
     if any(lowercase.startswith(start) for start in _CARD_FIELDS):
         return CARD_DATA
     message = f"has an unknown field {name}" if _NAME.fullmatch(name) else "has an unknown field"
-    if _PRICE_FIELDS.search(lowercase):
+    if "price" in lowercase:
         return f"{message}: amount is the final price of all units of a line"
-    candidates = {synonym: field for field in valid_fields for synonym in _SYNONYMS.get(field, ())} | {
-        field: field for field in valid_fields
-    }
+    candidates = {synonym: field for field in valid_fields for synonym in _SYNONYMS.get(field, ())}
+    candidates |= {field: field for field in valid_fields}
     close = get_close_matches(lowercase, candidates, n=1)
     hint = f"did you mean {candidates[close[0]]}?" if close else f"valid fields are {', '.join(valid_fields)}"
     return f"{message}; {hint}"

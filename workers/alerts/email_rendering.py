@@ -10,6 +10,7 @@ from textwrap import shorten
 from orderwright.application.doctor.findings import check_title
 from orderwright.application.ports.alerts import AlertChannel, DailyStats
 from orderwright.application.queries.display_formatting import format_money
+from orderwright.domain.event_summary_formatting import format_time
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.throttling import DAY, AlertEmail, AlertState, TrackedAlert, record_scan
 
@@ -53,20 +54,22 @@ def _alert_lines(title: str, names: Sequence[str], alerts: Mapping[str, TrackedA
     for name in names:
         alert = alerts[name]
         lines += [f"* {check_title(name)}: {alert.trouble.why}"]
-        lines += [f"  since {_utc(alert.since)}"] if alert.since < now else []
+        lines += [f"  since {format_time(alert.since)}"] if alert.since < now else []
         lines += [f"  what to do: {alert.trouble.fix}"] if alert.trouble.fix else []
     return lines
 
 
 def _resolved_lines(names: Sequence[str], alerts: Mapping[str, TrackedAlert]) -> list[str]:
-    lines = [f"* {check_title(name)}, since {_utc(cleared_at)}" for name in names if (cleared_at := alerts[name].gone)]
+    lines = [
+        f"* {check_title(name)}, since {format_time(cleared_at)}" for name in names if (cleared_at := alerts[name].gone)
+    ]
     return ["Resolved:", *lines] if lines else []
 
 
 def _summary_lines(stats: DailyStats, period: tuple[datetime, datetime], now: datetime) -> list[str]:
     since, until = period
     return [
-        f"From {_utc(since)} to {_utc(until)}:",
+        f"From {format_time(since)} to {format_time(until)}:",
         f"* orders: {stats.accepted} accepted, {stats.closed} closed, {stats.cancelled} cancelled",
         f"* captured: {_money(stats.captured)}",
         f"* refunded: {_money(stats.refunded)}",
@@ -91,7 +94,3 @@ def _format_age(time: timedelta) -> str:
         if minutes >= size:
             return f"{minutes // size} {unit}"
     return f"{minutes} min"
-
-
-def _utc(at: datetime) -> str:
-    return f"{at:%Y-%m-%d %H:%M} UTC"

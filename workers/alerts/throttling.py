@@ -80,7 +80,7 @@ class AlertEmail(Struct, frozen=True, kw_only=True):
 def record_scan(state: AlertState, active: Mapping[str, Alert], now: datetime, *, complete: bool = True) -> AlertState:
     """Return the state after a scan. An incomplete scan clears no alerts."""
     tracked = {
-        name: _mark_cleared(entry, now) if complete else entry
+        name: replace(entry, gone=entry.gone or now) if complete else entry
         for name, entry in state.known.items()
         if name not in active
     }
@@ -95,11 +95,8 @@ def due_email(state: AlertState, now: datetime, *, hour: int, daily: bool = True
         return _build_email(state, now, day=(state.day, until))
     sent_times = [entry.told for entry in state.known.values() if entry.told is not None]
     has_persisted = any(entry.is_new(now) and now - entry.since >= MIN_DURATION for entry in state.known.values())
-    return (
-        _build_email(state, now)
-        if has_persisted and (not sent_times or now - max(sent_times) >= MIN_EMAIL_INTERVAL)
-        else None
-    )
+    is_throttled = sent_times and now - max(sent_times) < MIN_EMAIL_INTERVAL
+    return _build_email(state, now) if has_persisted and not is_throttled else None
 
 
 def record_sent(state: AlertState, email: AlertEmail, now: datetime) -> AlertState:
@@ -133,10 +130,6 @@ def _mark_active(tracked: TrackedAlert | None, alert: Alert, now: datetime) -> T
     if tracked is None or tracked.is_resolved(now):
         return TrackedAlert(trouble=alert, since=now, told=tracked.told if tracked else None)
     return replace(tracked, trouble=alert, gone=None)
-
-
-def _mark_cleared(tracked: TrackedAlert, now: datetime) -> TrackedAlert:
-    return tracked if tracked.gone is not None else replace(tracked, gone=now)
 
 
 def _is_expired(tracked: TrackedAlert, now: datetime) -> bool:

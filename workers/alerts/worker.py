@@ -34,10 +34,6 @@ SCAN_INTERVAL_S = 60.0
 HEARTBEAT_INTERVAL_S = 1.0
 
 
-def _now() -> datetime:
-    return datetime.now(UTC)
-
-
 class AlertWorker:
     """Scans periodically and sends alerts. Raises `Misconfigured` if no recipient or mail server is set."""
 
@@ -48,7 +44,7 @@ class AlertWorker:
         *,
         hour: int,
         run_scan: Callable[[], ScanResult],
-        clock: Callable[[], datetime] = _now,
+        clock: Callable[[], datetime] = lambda: datetime.now(UTC),
         heartbeat: HeartbeatPort | None = None,
     ) -> None:
         self._channel = channel

@@ -18,9 +18,7 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.payments.commands import (
-    SyncAfterWebhook,
-)
+from orderwright.application.payments.commands import SyncAfterWebhook
 from orderwright.application.ports.incoming_webhooks import SERVICES, WebhookEvent
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.id_encoding import decode_id

@@ -243,7 +243,7 @@ def validate_orders(inbound: Inbound) -> str:
     message = parse_message(inbound)
     refusals = [part for part in message.parts if isinstance(part, Refusal)]
     if refusals:
-        problems = "; ".join(f"{error.field}: {error.reason}" for refusal in refusals for error in refusal.errors)
+        problems = "; ".join(refusal.reason for refusal in refusals)
         raise CommandRefused(f"{len(refusals)} of {len(message.parts)} orders are invalid: {problems[:500]}")
     ids = ", ".join(order.order_id for order in message.orders()[:3])
     more = f" and {len(message.parts) - 3} more" if len(message.parts) > 3 else ""
@@ -257,11 +257,9 @@ def parse_message(inbound: Inbound) -> ParsedMessage:
     documents = _split_documents(inbound.body)
     if len(documents) > MAX_ORDERS:
         return _unreadable_message(inbound, f"holds more than {MAX_ORDERS} orders")
-    return (
-        ParsedMessage(inbound, documents, list(_parse_documents(documents)))
-        if documents
-        else _unreadable_message(inbound, "is empty")
-    )
+    if not documents:
+        return _unreadable_message(inbound, "is empty")
+    return ParsedMessage(inbound, documents, [_parse_document(document) for document in documents])
 
 
 def _unreadable_message(inbound: Inbound, reason: str) -> ParsedMessage:
@@ -296,12 +294,11 @@ def _split_concatenated(text: str) -> Sequence[bytes]:
     return documents
 
 
-def _parse_documents(documents: Iterable[bytes]) -> Iterator[OrderSubmission | Refusal]:
-    for document in documents:
-        try:
-            yield parse_order(document)
-        except Refusal as refusal:
-            yield refusal
+def _parse_document(document: bytes) -> OrderSubmission | Refusal:
+    try:
+        return parse_order(document)
+    except Refusal as refusal:
+        return refusal
 
 
 def redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:

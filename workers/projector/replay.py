@@ -6,6 +6,7 @@ only writes to database tables. It never charges a customer or sends an email.
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
 from typing import Generic, Protocol, TypeVar
 
 Outcome_co = TypeVar("Outcome_co", covariant=True)
@@ -21,30 +22,24 @@ class Rebuild(Protocol[Outcome_co]):
         """Replace the old read models with the rebuilt ones. Return one outcome per projection."""
 
 
+@dataclass(frozen=True, slots=True)
 class Replay(Generic[Outcome_co]):
     """The loop that drives a rebuild to completion."""
 
-    def __init__(
-        self,
-        rebuild: AbstractContextManager[Rebuild[Outcome_co]],
-        *,
-        on_progress: Callable[[int, int], object] = lambda _done, _total: None,
-        stopping: Callable[[], bool] = lambda: False,
-    ) -> None:
-        self._rebuild = rebuild
-        self._on_progress = on_progress
-        self._stopping = stopping
+    rebuild: AbstractContextManager[Rebuild[Outcome_co]]
+    on_progress: Callable[[int, int], object] = lambda _done, _total: None
+    stopping: Callable[[], bool] = lambda: False
 
     def run(self) -> Sequence[Outcome_co] | None:
         """Rebuild and switch. Return the outcomes, or None if stopped before the switch.
 
         The switch also applies any events appended after the last page.
         """
-        with self._rebuild as rebuild:
+        with self.rebuild as rebuild:
             done, total = 0, -1
             while done != total:
-                if self._stopping():
+                if self.stopping():
                     return None
                 done, total = rebuild.fill()
-                self._on_progress(done, total)
+                self.on_progress(done, total)
             return rebuild.switch()

@@ -29,11 +29,6 @@ class Assignment:
         return self.partitions is not None and not self.partitions.owned
 
 
-def full_assignment() -> Assignment:
-    """Return the assignment of a relay that runs without leases: all partitions and the sweep."""
-    return Assignment()
-
-
 class RelayAssigner:
     """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe.
 
@@ -59,7 +54,7 @@ class RelayAssigner:
         try:
             held = self._balancer.held()
         except StoreUnavailable:
-            return full_assignment()
+            return Assignment()
         owned = frozenset(int(name) for name in held if name != SWEEP)
         if len(owned) >= self._partition_count:
             return Assignment(sweeps=SWEEP in held)

@@ -29,7 +29,7 @@ from orderwright.application.ports.store import JobQueue
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import JobFilter, jobs_not_calling
-from orderwright.workers.relay.partition_assignment import Assignment, full_assignment
+from orderwright.workers.relay.partition_assignment import Assignment
 
 log = structlog.get_logger()
 
@@ -70,7 +70,7 @@ class Relay:
         settings: RelaySettings | None = None,
         *,
         breakers: Breakers | None = None,
-        assignment: Callable[[], Assignment] = full_assignment,
+        assignment: Callable[[], Assignment] = Assignment,  # without leases: all partitions and the sweep
         listener: AppendListener | None = None,
         heartbeat: HeartbeatPort | None = None,
         clock: Callable[[], float] = time.monotonic,
@@ -125,11 +125,9 @@ class Relay:
 
     def _next_pause_s(self) -> float:
         interval_s = self._settings.interval_s * default_rng.uniform(0.75, 1.25)
-        return (
-            max(interval_s, min(MAX_SLEEP_S, self._store.seconds_until_due()))
-            if self._listener.can_sleep()
-            else interval_s
-        )
+        if not self._listener.can_sleep():
+            return interval_s
+        return max(interval_s, min(MAX_SLEEP_S, self._store.seconds_until_due()))
 
     def poll(self) -> bool:
         """Poll once. Return True if the batch was full and the caller should poll again immediately."""

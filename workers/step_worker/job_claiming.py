@@ -111,7 +111,7 @@ class Claims:
     def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings."""
         self._settings = settings
-        self._poison_jobs.apply_settings(settings)
+        self._poison_jobs.settings = settings
 
     def add_wakeup(self, wakeup: WakeUp) -> None:
         """Queue a wake-up, so that its orders' jobs are claimed when there is capacity."""

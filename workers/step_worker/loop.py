@@ -85,7 +85,7 @@ class WorkerLoop:
         """Apply new settings. Jobs that have already started are unaffected."""
         self.settings = settings
         self._claims.apply_settings(settings)
-        self._budget.set_share(share=settings.retry_share)
+        self._budget.share = settings.retry_share
 
     def _record_progress(self) -> None:
         """Update the timestamp that the watchdog uses to detect a stuck loop."""

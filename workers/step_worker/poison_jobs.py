@@ -24,16 +24,12 @@ class SuspectedPoisonJobs:
 
     def __init__(self, deps: Dependencies, settings: WorkerSettings, in_flight: ClaimedJobs) -> None:
         self._deps = deps
-        self._settings = settings
+        self.settings = settings
         self._in_flight = in_flight
         self.isolating = False
         self._began_at = 0.0
         self._first_claim_at: float | None = None  # within the current session
         self._next_poll_at = float("-inf")
-
-    def apply_settings(self, settings: WorkerSettings) -> None:
-        """Apply new settings."""
-        self._settings = settings
 
     def poll(self, steps: Sequence[Step]) -> bool:
         """Claim the next suspected job if due.
@@ -67,7 +63,7 @@ class SuspectedPoisonJobs:
         now = self._deps.clock()
         if now < self._next_poll_at:
             return False
-        sweep = self._settings.sweep
+        sweep = self.settings.sweep
         self._next_poll_at = now + sweep.total_seconds()
         min_wait = sweep * (0.5 + self._deps.random()) if len(self._in_flight) else timedelta(0)
         if self._deps.store.has_overdue_suspects(steps, min_wait):
@@ -86,4 +82,4 @@ class SuspectedPoisonJobs:
 
     def _end_session(self, now: float) -> None:
         self.isolating = False
-        self._next_poll_at = now + max(self._settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))
+        self._next_poll_at = now + max(self.settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))

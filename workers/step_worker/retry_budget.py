@@ -18,14 +18,10 @@ class RetryBudget:
 
     def __init__(self, clock: Callable[[], float], *, share: float, floor: int) -> None:
         self._clock = clock
-        self._share = share
+        self.share = share  # the fraction of calls that may be retries
         self._floor = floor
         self._calls: dict[str, _Window] = defaultdict(_Window)
         self._retries: dict[str, _Window] = defaultdict(_Window)
-
-    def set_share(self, *, share: float) -> None:
-        """Set the fraction of calls that may be retries."""
-        self._share = share
 
     def record_call(self, dependency: str) -> None:
         """Record a call."""
@@ -34,7 +30,7 @@ class RetryBudget:
     def may_retry(self, dependency: str) -> bool:
         """Consume one retry from the budget. Return False if the budget is exhausted."""
         now = self._slice()
-        if self._retries[dependency].total(now) >= self._floor + self._share * self._calls[dependency].total(now):
+        if self._retries[dependency].total(now) >= self._floor + self.share * self._calls[dependency].total(now):
             return False
         self._retries[dependency].add(now)
         return True

@@ -159,10 +159,11 @@ class CallDispatcher:
 
     def submit(self, call: Call) -> None:
         """Submit a call to its service's pool. The response is passed to `deliver`."""
+        queued = call_pools.QueuedCall(call=call, lease=self._lease(), at=self._clock())
         if self._pool_size:
-            self._pool(dependency_of(call.run)).put(self._queued_call(call))
+            self._pool(dependency_of(call.run)).put(queued)
         else:
-            self._inline_queue.append(self._queued_call(call))
+            self._inline_queue.append(queued)
             self._execute_inline()
 
     def cancel(self) -> list[Call]:
@@ -251,9 +252,6 @@ class CallDispatcher:
             raise HungCalls("an external call is blocking all other calls; restart the worker")
         self._was_stuck = is_stuck
 
-    def _queued_call(self, call: Call) -> call_pools.QueuedCall:
-        return call_pools.QueuedCall(call=call, lease=self._lease(), at=self._clock())
-
     def _execute(self, queued: call_pools.QueuedCall, caller: call_pools.Caller) -> None:
         call, lease = queued.call, queued.lease
         dependency = dependency_of(call.run)
@@ -318,9 +316,7 @@ class CallDispatcher:
         try:
             note = self._encrypt_note(call.customer, message)
         except OrderwrightError:  # the result of the call must be recorded even without its text
-            return call.run._replace(
-                message="the message was lost, because the customer's key was unavailable"
-            ), response
+            note = "the message was lost, because the customer's key was unavailable"
         return call.run._replace(message=note), response
 
     def _report(self, dependency: str, job: Job, response: Answer | Exception, elapsed_s: float) -> None:

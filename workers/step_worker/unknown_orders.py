@@ -9,6 +9,7 @@ Order processing does not depend on this check, so the thread skips messages whe
 
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from queue import Empty, Full, Queue
 
 import structlog
@@ -47,10 +48,8 @@ class UnknownOrderHandler:
 
     def submit(self, inbound: Inbound, orders: Sequence[str]) -> None:
         """Queue a check of an acknowledged wake-up for which no job was claimed. Never blocks."""
-        try:
+        with suppress(Full):
             self._wakeups.put_nowait((inbound, orders))
-        except Full:
-            return
 
     def _run(self) -> None:
         while not self._stop.is_set():

@@ -228,13 +228,11 @@ class StepWorker:
         """Return how long to wait for messages. Keep it short while a service is limited, to avoid bursts of calls."""
         if self.loop.is_busy():
             return 0.0
-        longest_s = (
-            GRANT_INTERVAL_S
-            if self._grants.limited()
-            else IN_FLIGHT_WAIT_S
-            if len(self.loop.in_flight)
-            else IDLE_WAIT_S
-        )
+        longest_s = IDLE_WAIT_S
+        if self._grants.limited():
+            longest_s = GRANT_INTERVAL_S
+        elif len(self.loop.in_flight):
+            longest_s = IN_FLIGHT_WAIT_S
         return min(longest_s, self._settings.sweep.total_seconds())
 
     def _drain(self) -> bool:

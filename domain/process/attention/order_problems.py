@@ -20,7 +20,6 @@ from orderwright.domain.process.orders import attention as orders
 from orderwright.domain.process.payments import attention as payments
 from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.payments.money_owed import money_owed
-from orderwright.domain.process.payments.shop_payments import shop_payment_items
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.returns import attention as returns
 from orderwright.domain.process.returns import compensation_advice
@@ -69,7 +68,7 @@ def order_rules() -> tuple[Rule, ...]:
         shipping.voided_label_items,
         shops.change_items,
         shops.conflict_items,
-        shop_payment_items,
+        payments.shop_payment_items,
         shops.restock_items,
         returns.return_items,
         returns.cancelled_replacement_items,

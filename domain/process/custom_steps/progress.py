@@ -9,10 +9,11 @@ from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Po
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order.editing import origins
 from orderwright.domain.order.events import OrderPlaced
+from orderwright.domain.order.prices import kept_units
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Units, subtract_units
+from orderwright.domain.values import Units
 
 _ORDINALS_PER_RUN = 1_000
 _WAITING = {"waiting", "refused", "timed_out"}
@@ -139,9 +140,7 @@ def units_of(view: OrderView, parcel: int) -> tuple[Units, ...]:
     """Return the parcel's units, or for 0, all units that are not cancelled."""
     if parcel:
         return view.fulfillments[parcel].units
-    lines = view.order.placed.lines if view.order.placed else ()
-    ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in lines]
-    return subtract_units(ordered, view.order.cancelled) if view.order.cancelled else tuple(ordered)
+    return kept_units(view.order.placed, view.order.cancelled) if view.order.placed else ()
 
 
 def unrepeatable_step(view: OrderView) -> str:

@@ -8,7 +8,7 @@ from orderwright.application.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.core.jobs import JobKey as Key
-from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner, full_assignment
+from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.leases import MemoryLeases
@@ -96,7 +96,7 @@ def test_partitions_of_stopped_relay_are_taken_over_on_next_poll(orders: list[st
 def test_single_relay_owns_everything_and_surplus_relay_stands_by(orders: list[str]) -> None:
     cluster = Cluster(partitions=1)
     first, second, third = (cluster.relay(name) for name in "abc")
-    assert assignment_of(first) == full_assignment()
+    assert assignment_of(first) == Assignment()
     for relay in (second, first, second, third):
         relay.poll()
     assert [assignment_of(first).is_standby, assignment_of(second).is_standby, assignment_of(third).is_standby].count(
