@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import replace
 from typing import Any
 
 from pydantic import SecretStr
@@ -16,7 +15,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways import http, offline_adapters, providers
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.label_defaults import LabelDefaults
-from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, ProductNames, Provider
+from orderwright.infrastructure.gateways.provider import MAX_CONNECTIONS, AdapterContext, ProductNames
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 HTTP_MAX_CONCURRENCY = 256
@@ -31,7 +30,7 @@ def build_router(
 ) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
     services = Services(AdapterContext(settings, exit_stack, bindings, shipments, product_names))
-    ports = GatewayRouter(
+    return GatewayRouter(
         payments=services.payments(),
         carrier=services.carrier(),
         mail=services.notifier(),
@@ -41,9 +40,9 @@ def build_router(
         own_warehouses={
             item.id: services.own_warehouse(item.id) for item in settings.warehouses if item.has_external_service
         },
-    )
-    return replace(
-        ports, cooperative_services=frozenset(services.cooperative_services), max_concurrency=services.max_concurrency
+        # The calls above fill these two.
+        cooperative_services=frozenset(services.cooperative_services),
+        max_concurrency=services.max_concurrency,
     )
 
 
@@ -112,7 +111,11 @@ class Services:
 
     def risk(self) -> outside.RiskAssessor:
         """Build the risk assessment adapter."""
-        factories: dict[str, Callable[[], Any]] = {"none": offline_adapters.RiskRules, "rules": self.rules}
+        settings = self._settings
+        rules = offline_adapters.RiskRules(
+            above=settings.risk_above, countries=settings.risk_countries, other_country=settings.risk_other_country
+        )
+        factories: dict[str, Callable[[], Any]] = {"none": offline_adapters.RiskRules, "rules": lambda: rules}
         assessor: outside.RiskAssessor = self._adapter("risk_service", http.HttpRiskAssessor, factories)
         return assessor
 
@@ -140,7 +143,10 @@ class Services:
     ) -> Any:  # noqa: ANN401 - a port
         """Build the adapter selected by the setting `name`."""
         if provider := providers.selected(name.removesuffix("_service"), self._settings):
-            return self._provider_adapter(provider)
+            if provider.max_concurrency is not None:
+                self.cooperative_services.add(provider.service)
+                self.max_concurrency[provider.service] = provider.max_concurrency
+            return provider.build(self._context)
         value = str(getattr(self._settings, name))
         if value in factories:
             return factories[value]()
@@ -152,23 +158,10 @@ class Services:
             self.max_concurrency[name.removesuffix("_service")] = min(ceiling, MAX_CONNECTIONS)
         return adapter
 
-    def _provider_adapter(self, provider: Provider) -> Any:  # noqa: ANN401 - a port
-        if provider.max_concurrency is not None:
-            self.cooperative_services.add(provider.service)
-            self.max_concurrency[provider.service] = provider.max_concurrency
-        return provider.build(self._context)
-
     def notifier(self) -> outside.Notifier:
         """Build the customer notification adapter."""
         notifier: outside.Notifier = self._adapter("mail_service", http.HttpNotifier, {"none": offline_adapters.NoMail})
         return notifier
-
-    def rules(self) -> offline_adapters.RiskRules:
-        """Build the built-in rules that hold risky orders for manual review."""
-        settings = self._settings
-        return offline_adapters.RiskRules(
-            above=settings.risk_above, countries=settings.risk_countries, other_country=settings.risk_other_country
-        )
 
     def _connection_pool(self, name: str, url: str | None) -> ConnectionPool:
         if not url:

@@ -1,9 +1,9 @@
 """A minimal HTTP/1.1 client connection that limits the total duration of each request.
 
 To retry a failed payment request safely, the caller must know whether the server may have received it. Common HTTP
-libraries hide this information, because they connect and send in one call. This client has two separate methods:
+libraries hide this information, because they connect and send in one call. This client has two separate steps:
 
-- `connect` opens the connection. If it fails, the server has not received the request.
+- `open_socket` opens the connection. If it fails, the server has not received the request.
 - `exchange` sends the request and reads the response. If it fails, the server may have received the request.
 
 In a one-time measurement, this client used about half the CPU time of urllib3.
@@ -152,13 +152,8 @@ class Connection:
             raise TimeoutError
 
 
-def connect(endpoint: Endpoint, limit: Deadline) -> Connection:
-    """Open a connection. On `OSError`, no part of a request has been sent."""
-    return Connection(open_socket(endpoint, limit))
-
-
 def open_socket(endpoint: Endpoint, limit: Deadline) -> socket.socket:
-    """Open a socket whose only timeout is `limit`. Raise `OSError` on failure."""
+    """Open a socket whose only timeout is `limit`. On `OSError`, no part of a request has been sent."""
     sock = _open_tunnel(endpoint, endpoint.proxy, limit) if endpoint.proxy else _connect_tcp(endpoint, limit)
     try:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)

@@ -23,7 +23,7 @@ from orderwright.infrastructure.gateways.connection import (
     HttpResponse,
     InvalidResponse,
     NoResponse,
-    connect,
+    open_socket,
 )
 from orderwright.infrastructure.gateways.proxy import proxy_for
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
@@ -123,7 +123,7 @@ class ConnectionPool:
     def _connect(self, deadline: float) -> Connection:
         with watchdog.limit(None, deadline - monotonic()) as limit:
             try:
-                return connect(self._endpoint, limit)
+                return Connection(open_socket(self._endpoint, limit))
             except OSError as error:
                 reason = "TLS handshake timed out" if limit.expired and isinstance(error, ssl.SSLError) else error
                 raise Unavailable(f"cannot connect to {self._name}: {reason}") from error

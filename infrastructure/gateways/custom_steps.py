@@ -107,10 +107,8 @@ def _http_result(label: str, response: HttpResponse, *, undo: bool) -> StepResul
     text = _one_line(response.body[: 4 * MAX_REASON_LENGTH].decode(errors="replace"))
     if status == 422:
         return StepResult.refused(text or "status 422")
-    message, delay_s = (
-        f"{label} returned status {status}" + (f": {quote(text)}" if text else ""),
-        retry_after_s(response),
-    )
+    message = f"{label} returned status {status}" + (f": {quote(text)}" if text else "")
+    delay_s = retry_after_s(response)
     if status == 429:
         raise RateLimited(message, retry_after_s=delay_s)
     if status < 500 and status not in _RETRIED_CLIENT_ERRORS:

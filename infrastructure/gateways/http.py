@@ -14,10 +14,12 @@ from orderwright.infrastructure.gateways import http_endpoints, requests
 from orderwright.infrastructure.gateways.response_classification import has_error_code, parse
 
 
-class HttpRiskAssessor:
+class _HttpAdapter:
     def __init__(self, pool: http_endpoints.Transport) -> None:
         self._pool = pool
 
+
+class HttpRiskAssessor(_HttpAdapter):
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         body = requests.Assess(
             order_id=id_encoding.decode_id(request.order_id),
@@ -29,10 +31,7 @@ class HttpRiskAssessor:
         return http_endpoints.ASSESS.call(self._pool, request.key, body).to_domain()
 
 
-class HttpPaymentGateway:
-    def __init__(self, pool: http_endpoints.Transport) -> None:
-        self._pool = pool
-
+class HttpPaymentGateway(_HttpAdapter):
     def authorize(
         self, request: outside.AuthorizePayment
     ) -> outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending:
@@ -75,12 +74,12 @@ class HttpPaymentGateway:
         return None if result is None else result.to_domain()
 
 
-class HttpCarrier:
+class HttpCarrier(_HttpAdapter):
     def __init__(
         self, pool: http_endpoints.Transport, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)
     ) -> None:
+        super().__init__(pool)
         self._clock = clock
-        self._pool = pool
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
         return http_endpoints.BUY_LABEL.call(self._pool, request.key, _label_body(request)).to_domain()
@@ -92,14 +91,12 @@ class HttpCarrier:
         return parse(response, http_endpoints.BUY_RETURN_LABEL.response_type).to_domain()
 
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
-        return http_endpoints.REFUND_LABEL.call(
-            self._pool, request.key, requests.RefundLabel(tracking=request.tracking)
-        ).to_domain()
+        body = requests.RefundLabel(tracking=request.tracking)
+        return http_endpoints.REFUND_LABEL.call(self._pool, request.key, body).to_domain()
 
     def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted | outside.Refused | outside.Pending:
-        return http_endpoints.HAND_OVER.call(
-            self._pool, request.key, requests.HandOver(tracking=request.tracking)
-        ).to_domain()
+        body = requests.HandOver(tracking=request.tracking)
+        return http_endpoints.HAND_OVER.call(self._pool, request.key, body).to_domain()
 
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         response = http_endpoints.TRACK.get(self._pool, request.tracking)
@@ -112,10 +109,7 @@ class HttpCarrier:
         return None if result is None else result.to_domain()
 
 
-class HttpWarehouse:
-    def __init__(self, pool: http_endpoints.Transport) -> None:
-        self._pool = pool
-
+class HttpWarehouse(_HttpAdapter):
     def pick(
         self, request: outside.PickParcel
     ) -> outside.PickAccepted | outside.PickShort | outside.Refused | outside.Pending:
@@ -139,19 +133,15 @@ class HttpWarehouse:
         return http_endpoints.FOLLOW.call(self._pool, request.reference).to_domain()
 
     def stand_down(self, request: outside.StandDownPick) -> outside.PickStoodDown | outside.Refused | outside.Pending:
-        return http_endpoints.STAND_DOWN.call(
-            self._pool, request.key, requests.StandDown(reference=request.reference)
-        ).to_domain()
+        body = requests.StandDown(reference=request.reference)
+        return http_endpoints.STAND_DOWN.call(self._pool, request.key, body).to_domain()
 
     def inquire(self, request: outside.PickRequest) -> outside.PickAnswer | None:
         result = http_endpoints.PICKING.find(self._pool, request.key)
         return None if result is None else result.to_domain()
 
 
-class HttpNotifier:
-    def __init__(self, pool: http_endpoints.Transport) -> None:
-        self._pool = pool
-
+class HttpNotifier(_HttpAdapter):
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
         """Send a notification. Omit values that the first release did not send, so that a retry is identical."""
         body = requests.Notify(

@@ -136,10 +136,7 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
             **common,
             "parameters": [_KEY, _REQUEST_DIGEST] if operation is REFUND else [_KEY],
             "requestBody": {"required": True, **_json(schemas[f"body {operation.path}"])},
-            "responses": {
-                **results,
-                **_errors("400", "401", "409", "429", "default"),
-            },
+            "responses": results | _errors("400", "401", "409", "429", "default"),
         }
     name = operation.path[operation.path.index("{") + 1 : -1]
     return {

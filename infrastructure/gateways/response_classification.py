@@ -97,13 +97,10 @@ def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown |
     A card number is an incident, because the response cannot be stored and a retry would return it again.
     """
     problems = [detail["type"] for detail in error.errors(include_url=False, include_input=False)]
+    returned = f"the service returned status {status}"
     if CARD_NUMBER in problems:
-        return Incident(
-            f"the service returned status {status} with a card number in the body; the response was discarded"
-        )
-    return OutcomeUnknown(
-        f"the service returned status {status} with an invalid response body: {', '.join(problems[:3])}"
-    )
+        return Incident(f"{returned} with a card number in the body; the response was discarded")
+    return OutcomeUnknown(f"{returned} with an invalid response body: {', '.join(problems[:3])}")
 
 
 def is_json(response: HttpResponse) -> bool:

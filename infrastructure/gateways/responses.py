@@ -5,7 +5,7 @@ unknown fields. An invalid response does not prove that the request failed: the 
 """
 
 from datetime import timedelta
-from typing import Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal, TypeVar
 
 from pydantic import (
     AfterValidator,
@@ -27,6 +27,11 @@ from orderwright.domain.shipping import LabelDocument, LabelMediaType
 from orderwright.domain.values import Money, Units
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
+
+if TYPE_CHECKING:
+    from typing_extensions import TypeForm
+
+M = TypeVar("M")
 
 Text = Annotated[str, Field(min_length=1, max_length=200), AfterValidator(reject_card_number)]
 Identifier = Annotated[str, Field(min_length=1, max_length=200)]
@@ -377,46 +382,26 @@ class Health(_Response):
     simulated: bool = False
 
 
-_Result = Field(discriminator="result")
+def _one_of(models: "TypeForm[M]") -> TypeAdapter[M]:
+    return TypeAdapter(Annotated[models, Field(discriminator="result")])  # type: ignore[arg-type]
+
 
 ASSESSED = TypeAdapter(Assessed)
-AUTHORIZED: TypeAdapter[Authorized | Captured | Declined | Pending] = TypeAdapter(
-    Annotated[Authorized | Captured | Declined | Pending, _Result]
-)
-CAPTURED: TypeAdapter[Captured | Refused | Pending] = TypeAdapter(Annotated[Captured | Refused | Pending, _Result])
-VOIDED: TypeAdapter[Voided | Refused | Pending] = TypeAdapter(Annotated[Voided | Refused | Pending, _Result])
-MONEY_REFUNDED: TypeAdapter[MoneyRefunded | Refused | Pending] = TypeAdapter(
-    Annotated[MoneyRefunded | Refused | Pending, _Result]
-)
-PAYMENT: TypeAdapter[Authorized | Declined | Captured | Voided | MoneyRefunded | Refused | Pending] = TypeAdapter(
-    Annotated[Authorized | Declined | Captured | Voided | MoneyRefunded | Refused | Pending, _Result]
-)
-BOUGHT: TypeAdapter[Bought | Refused | PendingParcel] = TypeAdapter(
-    Annotated[Bought | Refused | PendingParcel, _Result]
-)
-REFUNDED: TypeAdapter[Refunded | Refused | PendingParcel] = TypeAdapter(
-    Annotated[Refunded | Refused | PendingParcel, _Result]
-)
-ACCEPTED: TypeAdapter[Accepted | Refused | PendingParcel] = TypeAdapter(
-    Annotated[Accepted | Refused | PendingParcel, _Result]
-)
-PARCEL: TypeAdapter[Bought | Refunded | Accepted | Refused | PendingParcel] = TypeAdapter(
-    Annotated[Bought | Refunded | Accepted | Refused | PendingParcel, _Result]
-)
+AUTHORIZED = _one_of(Authorized | Captured | Declined | Pending)
+CAPTURED = _one_of(Captured | Refused | Pending)
+VOIDED = _one_of(Voided | Refused | Pending)
+MONEY_REFUNDED = _one_of(MoneyRefunded | Refused | Pending)
+PAYMENT = _one_of(Authorized | Declined | Captured | Voided | MoneyRefunded | Refused | Pending)
+BOUGHT = _one_of(Bought | Refused | PendingParcel)
+REFUNDED = _one_of(Refunded | Refused | PendingParcel)
+ACCEPTED = _one_of(Accepted | Refused | PendingParcel)
+PARCEL = _one_of(Bought | Refunded | Accepted | Refused | PendingParcel)
 TRACKED = TypeAdapter(Tracked)
-PICK_REQUESTED: TypeAdapter[PickAccepted | PickShort | Refused | PendingParcel] = TypeAdapter(
-    Annotated[PickAccepted | PickShort | Refused | PendingParcel, _Result]
-)
-STOOD_DOWN: TypeAdapter[PickStoodDown | Refused | PendingParcel] = TypeAdapter(
-    Annotated[PickStoodDown | Refused | PendingParcel, _Result]
-)
-PICK: TypeAdapter[PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel] = TypeAdapter(
-    Annotated[PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel, _Result]
-)
-PICK_STATUS: TypeAdapter[Picking | Shipped | FoundShort] = TypeAdapter(
-    Annotated[Picking | Shipped | FoundShort, _Result]
-)
+PICK_REQUESTED = _one_of(PickAccepted | PickShort | Refused | PendingParcel)
+STOOD_DOWN = _one_of(PickStoodDown | Refused | PendingParcel)
+PICK = _one_of(PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel)
+PICK_STATUS = _one_of(Picking | Shipped | FoundShort)
 PAYMENT_STATE = TypeAdapter(PaymentState)
 MOVED = TypeAdapter(Moved)
 MOVEMENTS = TypeAdapter(Movements)
-SENT: TypeAdapter[Sent | Refused] = TypeAdapter(Annotated[Sent | Refused, _Result])
+SENT = _one_of(Sent | Refused)

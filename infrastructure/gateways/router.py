@@ -96,28 +96,15 @@ class GatewayRouter:
 
     def inquire(self, request: outside.Request) -> outside.Answer | None:
         """Look up the outcome of a request. None means that it never arrived or that its key has expired."""
-        match request:
-            case (
-                outside.AuthorizePayment() | outside.CapturePayment() | outside.VoidPayment() | outside.RefundPayment()
-            ):
-                return _check_response_type(request, self.payments.inquire(_lookup_argument(self.payments, request)))
-            case outside.BuyLabel() | outside.RefundLabel() | outside.HandOverParcel():
-                return _check_response_type(request, self.carrier.inquire(_lookup_argument(self.carrier, request)))
-            case outside.PickParcel() | outside.StandDownPick():
-                return _check_response_type(request, self._warehouse(request.service_name).inquire(request))
-            case (
-                outside.AssessRisk()
-                | outside.NotifyCustomer()
-                | outside.TrackParcel()
-                | outside.FollowPick()
-                | outside.ReadPayments()
-                | outside.FindLostCalls()
-            ):
-                return None
-            case outside.CallCustomStep():
-                return None  # the shop's code is idempotent by key
-            case _:
-                assert_never(request)
+        if isinstance(request, _REPEATABLE):  # this includes custom steps: the shop's code is idempotent by key
+            return None
+        if isinstance(request, outside.PaymentRequest):
+            result: outside.Answer | None = self.payments.inquire(_lookup_argument(self.payments, request))
+        elif isinstance(request, outside.ParcelRequest):
+            result = self.carrier.inquire(_lookup_argument(self.carrier, request))
+        else:
+            result = self._warehouse(request.service_name).inquire(request)
+        return _check_response_type(request, result)
 
     def unmatched_rates(self, request: outside.BuyLabel) -> tuple[list[str], list[str]]:
         """Return the allowed rates that the carrier does not offer for the parcel, and those that it offers."""
@@ -132,16 +119,35 @@ class GatewayRouter:
         for close in self.close_callbacks:
             close()
 
-    def _call(self, request: outside.Request) -> outside.Answer:  # noqa: PLR0911 - one case per service
+    def _call(self, request: outside.Request) -> outside.Answer:  # noqa: C901, PLR0911, PLR0912 - one case per request
         match request:
-            case (
-                outside.AuthorizePayment() | outside.CapturePayment() | outside.VoidPayment() | outside.RefundPayment()
-            ):
-                return self._call_payments(request)
-            case outside.BuyLabel() | outside.RefundLabel() | outside.HandOverParcel() | outside.TrackParcel():
-                return self._call_carrier(request)
-            case outside.PickParcel() | outside.StandDownPick() | outside.FollowPick():
-                return self._call_warehouse(request)
+            case outside.AuthorizePayment():
+                return self.payments.authorize(request)
+            case outside.CapturePayment():
+                return self.payments.capture(request)
+            case outside.VoidPayment():
+                return self.payments.void(request)
+            case outside.RefundPayment():
+                # Adapters written for the first release lack this method.
+                refund = getattr(self.payments, "refund", None)
+                return refund(request) if refund else outside.Refused(code=outside.NOT_OFFERED)
+            case outside.BuyLabel(is_return=True):
+                buy = getattr(self.carrier, "buy_return_label", None)
+                return buy(request) if buy else outside.Refused(code=outside.NOT_OFFERED)
+            case outside.BuyLabel():
+                return self.carrier.buy_label(request)
+            case outside.RefundLabel():
+                return self.carrier.refund_label(request)
+            case outside.HandOverParcel():
+                return self.carrier.hand_over(request)
+            case outside.TrackParcel():
+                return self.carrier.track(request)
+            case outside.PickParcel():
+                return self._warehouse(request.service_name).pick(request)
+            case outside.StandDownPick():
+                return self._warehouse(request.service_name).stand_down(request)
+            case outside.FollowPick():
+                return self._warehouse(request.service_name).follow(request)
             case outside.ReadPayments():
                 return self.read_payments(request)
             case outside.FindLostCalls():
@@ -170,48 +176,6 @@ class GatewayRouter:
         return outside.VerdictAndPlan(
             decision=verdict.decision, score=verdict.score, reasons=verdict.reasons, steps=steps
         )
-
-    def _call_payments(self, request: outside.PaymentRequest) -> outside.Answer:
-        match request:
-            case outside.AuthorizePayment():
-                return self.payments.authorize(request)
-            case outside.CapturePayment():
-                return self.payments.capture(request)
-            case outside.VoidPayment():
-                return self.payments.void(request)
-            case outside.RefundPayment():
-                # Adapters written for the first release lack this method.
-                refund = getattr(self.payments, "refund", None)
-                return refund(request) if refund else outside.Refused(code=outside.NOT_OFFERED)
-            case _:
-                assert_never(request)
-
-    def _call_carrier(self, request: outside.ParcelRequest | outside.TrackParcel) -> outside.Answer:
-        match request:
-            case outside.BuyLabel(is_return=True):
-                buy = getattr(self.carrier, "buy_return_label", None)
-                return buy(request) if buy else outside.Refused(code=outside.NOT_OFFERED)
-            case outside.BuyLabel():
-                return self.carrier.buy_label(request)
-            case outside.RefundLabel():
-                return self.carrier.refund_label(request)
-            case outside.HandOverParcel():
-                return self.carrier.hand_over(request)
-            case outside.TrackParcel():
-                return self.carrier.track(request)
-            case _:
-                assert_never(request)
-
-    def _call_warehouse(self, request: outside.PickRequest | outside.FollowPick) -> outside.Answer:
-        match request:
-            case outside.PickParcel():
-                return self._warehouse(request.service_name).pick(request)
-            case outside.StandDownPick():
-                return self._warehouse(request.service_name).stand_down(request)
-            case outside.FollowPick():
-                return self._warehouse(request.service_name).follow(request)
-            case _:
-                assert_never(request)
 
     def _warehouse(self, name: str) -> outside.Warehouse:
         if name in self.own_warehouses:

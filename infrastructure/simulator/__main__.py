@@ -13,28 +13,6 @@ from orderwright.infrastructure.simulator.settings import Behavior
 
 
 def main(arguments: list[str] | None = None) -> int:
-    parser = _parser()
-    options = parser.parse_args(arguments)
-    try:
-        behavior = _parse_behavior(options.config, options.latency_ms)
-    except (ValueError, ValidationError) as error:
-        parser.error(f"--config: {error}")
-    config = SimulatorConfig(
-        ledger=options.ledger,
-        port=options.port,
-        port_file=options.port_file,
-        seed=options.seed,
-        behavior=behavior,
-    )
-    try:
-        serve(config)
-    except (LedgerInUse, OSError) as error:
-        sys.stderr.write(f"simulator: {error}\n")
-        return 1
-    return 0
-
-
-def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="simulator", description="Simulate payment, carrier, warehouse, email and risk services."
     )
@@ -56,7 +34,24 @@ def _parser() -> argparse.ArgumentParser:
         help="the simulator's latency and failure settings as JSON; GET /control on a running simulator "
         "shows all fields",
     )
-    return parser
+    options = parser.parse_args(arguments)
+    try:
+        behavior = _parse_behavior(options.config, options.latency_ms)
+    except (ValueError, ValidationError) as error:
+        parser.error(f"--config: {error}")
+    config = SimulatorConfig(
+        ledger=options.ledger,
+        port=options.port,
+        port_file=options.port_file,
+        seed=options.seed,
+        behavior=behavior,
+    )
+    try:
+        serve(config)
+    except (LedgerInUse, OSError) as error:
+        sys.stderr.write(f"simulator: {error}\n")
+        return 1
+    return 0
 
 
 def _parse_behavior(text: str, latency_ms: int | None) -> Behavior:

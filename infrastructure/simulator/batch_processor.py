@@ -19,7 +19,7 @@ from orderwright.infrastructure.simulator.call_types import Call, Mutation, Quer
 from orderwright.infrastructure.simulator.carrier import with_label_file
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
-from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
+from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, failure, success
 from orderwright.infrastructure.simulator.settings import FAULTS_BEFORE_EXECUTION, Behavior, Capacity, Fault, Operation
 
 log = structlog.get_logger(__name__)
@@ -107,7 +107,10 @@ class BatchProcessor:
         fault = self._read_fault(call)
         if fault in FAULTS_BEFORE_EXECUTION:
             return self._error_reply(fault)
-        response = self._look_up_status(call) if isinstance(call, StatusLookup) else self._query(call)
+        if isinstance(call, StatusLookup):
+            response = self._look_up_status(call)
+        else:
+            response = call.perform(self.context(call.subject), call.subject)
         return self._reply(call, response.status, _json(response.body), fault)
 
     def _read_fault(self, call: StatusLookup | Query) -> Fault | None:
@@ -122,9 +125,7 @@ class BatchProcessor:
         now_ms = self._clock_ms()
         record = self._idempotency.inquire(lookup, self.behavior, now_ms)
         if record is None:
-            return OperationResult(
-                status=404, body={"error": "unknown_key", "message": "no operation with this key is known"}
-            )
+            return failure(404, "unknown_key", "no operation with this key is known")
         return self._stored_response(lookup.key, record, now_ms)
 
     def _stored_response(self, key: str, record: IdempotencyRecord, now_ms: int) -> OperationResult:
@@ -135,9 +136,6 @@ class BatchProcessor:
     def _pending(self, key: str, generation: int, now_ms: int, pending_ms: int) -> OperationResult:
         reference = self._new_context(key, now_ms, generation).reference("pending")
         return success("pending", reference=reference, after_s=pending_ms / 1000)
-
-    def _query(self, call: Query) -> OperationResult:
-        return call.perform(self.context(call.subject), call.subject)
 
     def _new_context(self, key: str, now_ms: int, generation: int) -> RequestContext:
         return RequestContext(

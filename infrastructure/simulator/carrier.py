@@ -13,6 +13,7 @@ from orderwright.infrastructure.simulator.request_bodies import HandOver, Label,
 from orderwright.infrastructure.simulator.request_context import (
     OperationResult,
     RequestContext,
+    failure,
     iso_timestamp,
     rejection,
     success,
@@ -27,26 +28,21 @@ _FILE_PLACEHOLDER = b64encode(_PDF_HEADER)
 def buy_label(context: RequestContext, body: Label, *, is_return: bool = False) -> OperationResult:
     if context.chance(context.behavior.refused_label_share, "label", body.fulfillment_id):
         return rejection("address_undeliverable")
-    if (duplicate := _duplicate_tracking(context)) is not None:
-        return success(
-            "bought", tracking=duplicate, carrier=CARRIER, cost=500, currency=context.behavior.label_currency
-        )
-    tracking, cost, currency = (
-        context.reference("trk"),
-        450 + 50 * min(body.units, 100),
-        context.behavior.label_currency,
-    )
-    context.ledger.run(
+    currency = context.behavior.label_currency
+    reuses_tracking = context.chance(context.behavior.same_tracking_share, "same tracking", context.key)
+    if reuses_tracking and (last := context.ledger.row("last_label")):
+        return success("bought", tracking=str(last[0]), carrier=CARRIER, cost=500, currency=currency)
+    tracking = context.reference("trk")
+    cost = 450 + 50 * min(body.units, 100)
+    context.record(
         "add_label",
         tracking=tracking,
-        key=context.key,
         fulfillment_id=body.fulfillment_id,
         warehouse=body.warehouse,
         country=body.ship_to.country,
         units=body.units,
         cost=cost,
         currency=currency,
-        at=context.now_ms,
     )
     extra = {}
     if context.behavior.label_bytes:
@@ -71,14 +67,6 @@ def _random_file_base64(size: int) -> bytes:
     return b64encode(content[:size])
 
 
-def _duplicate_tracking(context: RequestContext) -> str | None:
-    """Return an already issued tracking number, with probability `same_tracking_share`."""
-    if not context.chance(context.behavior.same_tracking_share, "same tracking", context.key):
-        return None
-    row = context.ledger.row("last_label")
-    return None if row is None else str(row[0])
-
-
 def refund_label(context: RequestContext, body: LabelRefund) -> OperationResult:
     row = context.ledger.row("find_parcel", tracking=body.tracking)
     if row is None:
@@ -88,7 +76,7 @@ def refund_label(context: RequestContext, body: LabelRefund) -> OperationResult:
         return rejection("already_accepted")
     if refunded_at is not None:
         return rejection("already_refunded")
-    context.ledger.run("refund_label", tracking=body.tracking, key=context.key, at=context.now_ms)
+    context.record("refund_label", tracking=body.tracking)
     return success("refunded", tracking=body.tracking)
 
 
@@ -102,31 +90,20 @@ def hand_over(context: RequestContext, body: HandOver) -> OperationResult:
     if scan_id is None:
         scan_id, scanned_ms = context.reference("scan"), context.now_ms
         delivered_ms = scanned_ms + _transit_ms(context, body.tracking)
-        context.ledger.run(
-            "add_scan",
-            tracking=body.tracking,
-            scan_id=scan_id,
-            key=context.key,
-            at=scanned_ms,
-            delivered_at=delivered_ms,
-        )
+        context.record("add_scan", tracking=body.tracking, scan_id=scan_id, delivered_at=delivered_ms)
     return success("accepted", scan_id=scan_id, at=iso_timestamp(scanned_ms))
 
 
 def track(context: RequestContext, tracking: str) -> OperationResult:
     row = context.ledger.row("find_parcel", tracking=tracking)
     if row is None:
-        return OperationResult(
-            status=404, body={"error": "unknown_label", "message": "no label has this tracking number"}
-        )
+        return failure(404, "unknown_label", "no label has this tracking number")
     refunded_at, scan_id, scanned_ms, delivered_ms = row
     if scan_id is None and refunded_at is None and context.behavior.drop_offs:
         hand_over(context, HandOver(tracking=tracking))
         return success("in_transit", at=iso_timestamp(context.now_ms))
     if scan_id is None:
-        return OperationResult(
-            status=409, body={"error": "not_accepted", "message": "the parcel has not been handed over"}
-        )
+        return failure(409, "not_accepted", "the parcel has not been handed over")
     if delivered_ms <= context.now_ms:
         return success(_delivery_outcome(context, tracking), at=iso_timestamp(delivered_ms))
     return success("in_transit", at=iso_timestamp(scanned_ms))

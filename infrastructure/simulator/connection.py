@@ -56,14 +56,10 @@ class Connection(asyncio.Protocol):
         self._draining = False
         self._reset_request()
 
-    @property
-    def idle(self) -> bool:
-        return not self._busy and not self._waiting
-
     def drain(self) -> None:
         """Finish the received requests, then close."""
         self._draining = True
-        if self.idle:
+        if not self._busy and not self._waiting:
             self._transport.close()
 
     # asyncio.Protocol
@@ -81,7 +77,10 @@ class Connection(asyncio.Protocol):
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
-            self._reject(error_reply(400, "bad_http", "malformed, oversized or unsupported HTTP/1.1 request"))
+            reply = error_reply(400, "bad_http", "malformed, oversized or unsupported HTTP/1.1 request")
+            self._waiting.clear()
+            self._transport.write(_encode(reply))
+            self._transport.close()
 
     # httptools
 
@@ -177,11 +176,6 @@ class Connection(asyncio.Protocol):
             self._transport.close()
         else:
             self._serve_next()
-
-    def _reject(self, reply: Reply) -> None:
-        self._waiting.clear()
-        self._transport.write(_encode(reply))
-        self._transport.close()
 
 
 def _encode(reply: Reply) -> bytes:

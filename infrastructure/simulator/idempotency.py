@@ -57,7 +57,7 @@ class IdempotencyStore:
         if record is not None:
             self._ledger.run("count_attempt", id=record.id)
         else:
-            self._add(call, generation, now_ms)
+            self.record(call, None, generation, now_ms)
 
     def record(
         self,
@@ -65,34 +65,23 @@ class IdempotencyStore:
         record: IdempotencyRecord | None,
         generation: int,
         now_ms: int,
-        response: tuple[int, str],
-        acted_at: int,
+        response: tuple[int, str] | None = None,
+        acted_at: int | None = None,
     ) -> None:
-        """Record an attempt that executed the operation, with its response."""
-        status, text = response
-        if record is None:
-            self._add(call, generation, now_ms, status=status, answer=text, acted_at=acted_at)
-        else:
-            self._ledger.run(
-                "record_answer",
-                id=record.id,
-                operation=call.operation,
-                body_hash=call.body_hash(),
-                status=status,
-                answer=text,
-                acted_at=acted_at,
-            )
-
-    def _add(self, call: Mutation, generation: int, now_ms: int, **outcome: object) -> None:
+        """Record an attempt, with its response if it executed the operation."""
+        status, text = response or (None, None)
         self._ledger.run(
-            "add_request",
+            "record_answer" if record else "add_request",
+            id=record.id if record else None,
             service=call.service,
             key=call.key,
             operation=call.operation,
             body_hash=call.body_hash(),
             at=now_ms,
             generation=generation,
-            **{"status": None, "answer": None, "acted_at": None, **outcome},
+            status=status,
+            answer=text,
+            acted_at=acted_at,
         )
 
 

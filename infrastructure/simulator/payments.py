@@ -17,19 +17,19 @@ from orderwright.infrastructure.simulator.request_context import (
 def authorize(context: RequestContext, body: Authorization) -> OperationResult:
     decline = _decline(context, body)
     if decline is not None:
-        return _record_decline(context, body, *decline)
-    reference, expires_ms = (
-        context.reference("auth"),
-        context.now_ms + int(context.behavior.authorization_ttl_s * 1000),
-    )
-    context.ledger.run(
+        code, hard = decline
+        context.record(
+            "add_decline", order_id=body.order_id, amount=body.amount, currency=body.currency, code=code, hard=int(hard)
+        )
+        return OperationResult(status=402, body={"result": "declined", "code": code, "hard": hard})
+    reference = context.reference("auth")
+    expires_ms = context.now_ms + int(context.behavior.authorization_ttl_s * 1000)
+    context.record(
         "add_authorization",
         reference=reference,
-        key=context.key,
         order_id=body.order_id,
         amount=body.amount,
         currency=body.currency,
-        at=context.now_ms,
         expires_at=expires_ms,
     )
     capabilities = {}
@@ -58,15 +58,13 @@ def capture(context: RequestContext, body: Capture) -> OperationResult:
     if captured + body.amount > amount:
         return rejection("amount_exceeds_authorized")
     reference = context.reference("cap")
-    context.ledger.run(
+    context.record(
         "add_capture",
         reference=reference,
-        key=context.key,
         authorization=body.authorization,
         order_id=order_id,
         amount=body.amount,
         currency=currency,
-        at=context.now_ms,
     )
     context.ledger.run("take_from_authorization", reference=body.authorization, amount=body.amount)
     if context.behavior.one_capture:
@@ -84,15 +82,13 @@ def void(context: RequestContext, body: Void) -> OperationResult:
     if captured == amount:
         return rejection("nothing_to_void")
     reference = context.reference("void")
-    context.ledger.run(
+    context.record(
         "add_void",
         reference=reference,
-        key=context.key,
         authorization=body.authorization,
         order_id=order_id,
         amount=amount - captured,
         currency=currency,
-        at=context.now_ms,
     )
     context.ledger.run("free_authorization", reference=body.authorization, at=context.now_ms)
     return success("voided", reference=reference)
@@ -110,15 +106,13 @@ def refund(context: RequestContext, body: Refund) -> OperationResult:
     if context.chance(context.behavior.refused_refund_share, "refund", context.key):
         return rejection("refund_not_possible")
     reference = context.reference("ref")
-    context.ledger.run(
+    context.record(
         "add_refund",
         reference=reference,
-        key=context.key,
         capture=body.capture,
         order_id=order_id,
         amount=body.amount,
         currency=currency,
-        at=context.now_ms,
     )
     return success("refunded", reference=reference, amount=body.amount, currency=currency)
 
@@ -149,17 +143,3 @@ def _decline(context: RequestContext, body: Authorization) -> tuple[str, bool] |
     if declined_before and context.chance(behavior.soft_recovery_share, "recovery", context.key):
         return None
     return "insufficient_funds", False
-
-
-def _record_decline(context: RequestContext, body: Authorization, code: str, hard: bool) -> OperationResult:  # noqa: FBT001
-    context.ledger.run(
-        "add_decline",
-        key=context.key,
-        order_id=body.order_id,
-        amount=body.amount,
-        currency=body.currency,
-        code=code,
-        hard=int(hard),
-        at=context.now_ms,
-    )
-    return OperationResult(status=402, body={"result": "declined", "code": code, "hard": hard})

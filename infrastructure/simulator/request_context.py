@@ -25,6 +25,10 @@ class RequestContext:
     def draw(self, *subject: object) -> float:
         return random_fraction(self.seed, *subject)
 
+    def record(self, statement: str, **values: object) -> None:
+        """Run a ledger statement with this call's idempotency key (`key`) and time (`at`)."""
+        self.ledger.run(statement, key=self.key, at=self.now_ms, **values)
+
     def reference(self, prefix: str) -> str:
         """Return an ID that is unique per key and generation, and deterministic for a seed."""
         text = f"{self.seed}\0{prefix}\0{self.key}\0{self.generation}"
@@ -45,6 +49,10 @@ def success(result: str, **fields: object) -> OperationResult:
 
 def rejection(code: str) -> OperationResult:
     return OperationResult(status=402, body={"result": "refused", "code": code})
+
+
+def failure(status: int, error: str, message: str) -> OperationResult:
+    return OperationResult(status=status, body={"error": error, "message": message})
 
 
 def iso_timestamp(at_ms: int) -> str:

@@ -8,9 +8,7 @@ from orderwright.infrastructure.simulator.request_context import OperationResult
 
 def assess(context: RequestContext, body: Assessment) -> OperationResult:
     decision, score, reasons = _verdict(context, body.order_id)
-    context.ledger.run(
-        "add_risk_answer", key=context.key, order_id=body.order_id, decision=decision, score=score, at=context.now_ms
-    )
+    context.record("add_risk_answer", order_id=body.order_id, decision=decision, score=score)
     return success("assessed", decision=decision, score=score, reasons=reasons)
 
 
@@ -18,15 +16,13 @@ def notify(context: RequestContext, body: Message) -> OperationResult:
     if context.chance(context.behavior.refused_mail_share, "mail", body.customer_id):
         return rejection("address_unknown")
     message_id = context.reference("msg")
-    context.ledger.run(
+    context.record(
         "add_mail",
         message_id=message_id,
-        key=context.key,
         order_id=body.order_id,
         customer_id=body.customer_id,
         template=body.template,
         facts=json.dumps(body.facts, ensure_ascii=False),
-        at=context.now_ms,
     )
     return success("sent", message_id=message_id)
 

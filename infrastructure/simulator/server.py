@@ -96,10 +96,16 @@ async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
             drip_interval_s=lambda: processor.behavior.drip_interval_ms / 1000,
         )
 
-    stopping = _stop_on_signals()
+    stopping = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
     server = await asyncio.get_running_loop().create_server(connect, config.host, config.port, backlog=1024)
     port = server.sockets[0].getsockname()[1]
-    _publish_port(config, port)
+    log.info("simulator listening", url=f"http://{config.host}:{port}", ledger=str(config.ledger), seed=config.seed)
+    if config.port_file is not None:
+        temporary = config.port_file.with_name(config.port_file.name + ".part")
+        temporary.write_text(f"{port}\n", encoding="ascii")
+        temporary.replace(config.port_file)
     while not stopping.is_set():
         config.heartbeat.beat(reached=True)
         with suppress(TimeoutError):
@@ -108,21 +114,6 @@ async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
     log.info("simulator stopping", open_connections=len(connections))
     server.close()
     await _drain(connections)
-
-
-def _stop_on_signals() -> asyncio.Event:
-    stopping = asyncio.Event()
-    for number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    return stopping
-
-
-def _publish_port(config: SimulatorConfig, port: int) -> None:
-    log.info("simulator listening", url=f"http://{config.host}:{port}", ledger=str(config.ledger), seed=config.seed)
-    if config.port_file is not None:
-        temporary = config.port_file.with_name(config.port_file.name + ".part")
-        temporary.write_text(f"{port}\n", encoding="ascii")
-        temporary.replace(config.port_file)
 
 
 async def _drain(connections: set[Connection]) -> None:

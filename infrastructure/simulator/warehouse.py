@@ -14,6 +14,7 @@ from orderwright.infrastructure.simulator.request_bodies import HandOver, Pick, 
 from orderwright.infrastructure.simulator.request_context import (
     OperationResult,
     RequestContext,
+    failure,
     iso_timestamp,
     rejection,
     success,
@@ -37,10 +38,9 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
     units, missing = [_units_json(line, line.quantity) for line in body.units], _missing(context, body)
     short_immediately = bool(missing) and context.draw("short at once", context.key) < 0.5
     reference = context.reference("pick")
-    context.ledger.run(
+    context.record(
         "add_pick",
         reference=reference,
-        key=context.key,
         fulfillment_id=body.fulfillment_id,
         warehouse=body.warehouse,
         service=body.service,
@@ -48,7 +48,6 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
         units=json.dumps(units),
         missing=json.dumps(missing),
         due=int(body.due.timestamp() * 1000),
-        at=context.now_ms,
         ready_at=context.now_ms if short_immediately else context.now_ms + _pick_ms(context),
     )
     return success("short", missing=missing) if short_immediately else success("accepted", reference=reference)
@@ -57,9 +56,9 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
 def pick_status(context: RequestContext, reference: str) -> OperationResult:
     record = _find(context, reference)
     if record is None:
-        return OperationResult(status=404, body={"error": "unknown_pick", "message": "no pick has this reference"})
+        return failure(404, "unknown_pick", "no pick has this reference")
     if record.stood_down_ms is not None:
-        return OperationResult(status=409, body={"error": "stood_down", "message": "the parcel will not be sent"})
+        return failure(409, "stood_down", "the parcel will not be sent")
     if record.shipped_ms is not None:
         tracking, name = (record.tracking, "Northpost") if record.tracking == _own_label(reference) else ("", "")
         return success("shipped", at=iso_timestamp(record.shipped_ms), tracking=tracking, carrier=name)
@@ -76,7 +75,7 @@ def stand_down(context: RequestContext, body: StandDown) -> OperationResult:
     if record.shipped_ms is not None:
         return rejection("already_shipped")
     if record.stood_down_ms is None:
-        context.ledger.run("add_stand_down", reference=body.reference, key=context.key, at=context.now_ms)
+        context.record("add_stand_down", reference=body.reference)
     return success("stood_down", reference=body.reference)
 
 

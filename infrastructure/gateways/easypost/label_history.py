@@ -80,23 +80,16 @@ class ShipmentLinker:
         calls = []
         for shipment in page.shipments:
             match, label = _REFERENCE.fullmatch(shipment.reference or ""), shipment.postage_label
-            if (
-                match
-                and label
-                and shipment.tracking_code
-                and self._shipments.bind(match["key"], shipment.id) == shipment.id
-            ):
-                self._shipments.set_tracking(match["key"], shipment.tracking_code)
-                if len(match["key"]) < REFERENCE_KEY_LENGTH:  # a longer key is cut off and names no order
-                    calls.append(
-                        ListedCall(
-                            key=match["key"],
-                            operation="label",
-                            reference=shipment.tracking_code,
-                            amount=None,
-                            at=label.created_at,
-                        )
-                    )
+            tracking = shipment.tracking_code
+            if not (match and label and tracking):
+                continue
+            key = match["key"]
+            if self._shipments.bind(key, shipment.id) != shipment.id:
+                continue
+            self._shipments.set_tracking(key, tracking)
+            if len(key) < REFERENCE_KEY_LENGTH:  # a longer key is cut off and names no order
+                call = ListedCall(key=key, operation="label", reference=tracking, amount=None, at=label.created_at)
+                calls.append(call)
         return calls, page.shipments[-1].id if page.has_more and page.shipments else None
 
     def _list(self, query: dict[str, str]) -> ShipmentList:

@@ -5,6 +5,7 @@ which would change `straße.example` to a different domain, `strasse.example`.
 """
 
 import re
+from contextlib import suppress
 from dataclasses import dataclass
 
 import idna
@@ -38,7 +39,9 @@ class Sender:
 def mailbox(text: str) -> Mailbox | None:
     """Parse a bare email address. Return None if it is invalid."""
     local_part, _, domain = text.strip().rpartition("@")
-    domain = _encode_domain(domain)
+    if not domain.isascii():
+        with suppress(idna.IDNAError):  # an invalid domain stays unchanged and fails the next check
+            domain = idna.encode(domain, uts46=True).decode()
     if not _LOCAL_PART.fullmatch(local_part) or not _DOMAIN.fullmatch(domain):
         return None
     return Mailbox(local_part=local_part, domain=domain)
@@ -55,13 +58,3 @@ def sender(text: str) -> Sender:
     if parsed is None or not parsed.local_part.isascii() or not name.isprintable():
         raise Misconfigured(f"invalid email sender {text!r}: use the form `Shop <orders@shop.example>`")
     return Sender(name=name or address.rpartition("@")[2].strip(), mailbox=parsed)
-
-
-def _encode_domain(domain: str) -> str:
-    """Encode a domain with IDNA. An invalid domain is returned unchanged and fails validation later."""
-    if domain.isascii():
-        return domain
-    try:
-        return idna.encode(domain, uts46=True).decode()
-    except idna.IDNAError:
-        return domain

@@ -66,11 +66,11 @@ def _missing(settings: Settings) -> Iterator[MissingSetting]:
 
 
 def _alert_mailer(context: AdapterContext) -> "AlertMailer":
-    from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
+    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
 
     settings = context.settings
     password = settings.mail_password
-    mailer = create_alert_mailer(
+    mailer = AlertMailer(
         settings.mail_service,
         password=password.get_secret_value() if password else "",
         sender=settings.mail_from,

@@ -15,7 +15,6 @@ import re
 import traceback
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import NoReturn
 
 from babel import Locale
 from jinja2 import StrictUndefined, TemplateRuntimeError, TemplateSyntaxError, pass_context
@@ -184,14 +183,12 @@ class EmailRenderer:
             )
             raise RenderError(problem) from None
         except Exception as error:  # noqa: BLE001 - a template can raise any exception
-            self._raise_render_error(template, error)
-
-    def _raise_render_error(self, template: str, error: Exception) -> NoReturn:
-        """Raise `RenderError` for the innermost template line in the traceback."""
-        paths = {file.path for file in self.files.values()}
-        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in paths]
-        path, line = (frames[-1].filename, frames[-1].lineno or 0) if frames else (self.files[template].path, 0)
-        raise RenderError(TemplateProblem(file=path, line=line, message=str(error) or type(error).__name__)) from None
+            # Report the innermost template line in the traceback.
+            paths = {file.path for file in self.files.values()}
+            frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in paths]
+            path, line = (frames[-1].filename, frames[-1].lineno or 0) if frames else (self.files[template].path, 0)
+            message = str(error) or type(error).__name__
+            raise RenderError(TemplateProblem(file=path, line=line, message=message)) from None
 
     def _split_subject(self, template: str, text: str) -> tuple[str, str]:
         """Split rendered text into a single-line subject and a body."""
@@ -216,11 +213,8 @@ class _Environment(ImmutableSandboxedEnvironment):
 
 def _select_locale(preferred: str, language: str) -> Locale:
     """Choose the formatting locale, keeping the customer's region: `de-AT` formats apply to the `de` template."""
-    return (
-        (locale(preferred) if language in language_fallbacks(preferred) else None)
-        or locale(language)
-        or Locale(ENGLISH)
-    )
+    regional = locale(preferred) if language in language_fallbacks(preferred) else None
+    return regional or locale(language) or Locale(ENGLISH)
 
 
 def _environment(templates: TemplateFiles) -> _Environment:

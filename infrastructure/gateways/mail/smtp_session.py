@@ -12,6 +12,7 @@ import re
 import smtplib
 import socket
 from base64 import b64encode
+from contextlib import closing, suppress
 from select import POLLIN, poll
 from time import monotonic
 
@@ -66,13 +67,9 @@ class Session:
 
     def close(self) -> None:
         """Send QUIT and close the connection without waiting for the reply."""
-        try:
+        with closing(self._client), suppress(OSError):
             self._socket.settimeout(0)
             self._socket.send(b"QUIT\r\n")
-        except OSError:
-            pass
-        finally:
-            self._client.close()
 
     def _send_envelope_and_data(self, message: Message) -> Refused | None:
         if message.needs_utf8 and not self._client.has_extn("smtputf8"):

@@ -56,10 +56,8 @@ def template_files(custom_directory: Path | None) -> TemplateFiles:
     if custom_directory is None:
         return TemplateFiles(files=_valid_files(builtin))
     if not custom_directory.is_dir():
-        return TemplateFiles(
-            files=_valid_files(builtin),
-            problems=(TemplateProblem(file=str(custom_directory), message="directory not found"),),
-        )
+        problem = TemplateProblem(file=str(custom_directory), message="directory not found")
+        return TemplateFiles(files=_valid_files(builtin), problems=(problem,))
     custom = dict(_read_directory(custom_directory, is_custom=True))
     problems = tuple(file for file in custom.values() if isinstance(file, TemplateProblem))
     return TemplateFiles(files=_valid_files({**builtin, **custom}), problems=problems)
@@ -75,19 +73,13 @@ def _read_directory(directory: Traversable, *, is_custom: bool) -> Iterator[tupl
             if entry.name.endswith(_EXTENSIONS):
                 yield entry.name, _read_file(entry, is_custom=is_custom)
         elif locale(entry.name) is None:
-            yield (
-                entry.name,
-                TemplateProblem(
-                    file=str(entry), message="the directory name must be a language tag such as de or pt-BR"
-                ),
-            )
+            message = "the directory name must be a language tag such as de or pt-BR"
+            yield entry.name, TemplateProblem(file=str(entry), message=message)
         else:
             for file in _visible_entries(entry):
                 name = f"{entry.name.lower().replace('_', '-')}/{file.name}"
-                yield (
-                    name,
-                    _read_file(file, is_custom=is_custom) if _is_valid_name(file.name) else _unknown_template(file),
-                )
+                is_known = _is_valid_name(file.name)
+                yield name, _read_file(file, is_custom=is_custom) if is_known else _unknown_template(file)
 
 
 def _visible_entries(directory: Traversable) -> list[Traversable]:

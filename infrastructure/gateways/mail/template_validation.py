@@ -44,11 +44,8 @@ def _check_source(renderer: EmailRenderer, name: str, file: TemplateFile) -> Ite
     email_name = _email_name(name)
     if email_name in EMAIL_SAMPLES and not unknown:
         yield from _unknown_variables(tree, email_name, file)
-    if (
-        email_name in EMAIL_SAMPLES
-        and name.endswith(".html")
-        and name.removesuffix(".html") + ".txt" not in renderer.files
-    ):
+    lacks_text = name.endswith(".html") and name.removesuffix(".html") + ".txt" not in renderer.files
+    if email_name in EMAIL_SAMPLES and lacks_text:
         yield TemplateProblem(file=file.path, message="this HTML template is unused: add the matching .txt template")
 
 

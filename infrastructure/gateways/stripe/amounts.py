@@ -69,7 +69,11 @@ def validate_payable(amount: Money, token: str) -> None:
 
     See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
     """
-    payment_method, currency = _validate_token(token), amount.currency
+    try:
+        payment_method = parse_token(token)
+    except Poison as error:
+        raise CommandRefused(str(error), field="payment.token") from None
+    currency = amount.currency
     if amount.amount % (step := amount_increment(currency)):
         raise CommandRefused(
             f"Stripe accepts {currency} only in multiples of {step}, counted in the currency's smallest unit; "
@@ -83,10 +87,3 @@ def validate_payable(amount: Money, token: str) -> None:
         raise CommandRefused(f"the order total exceeds Stripe's maximum charge amount for {currency}", field="total")
     if units < _MIN_AMOUNTS.get(currency, 1):
         raise CommandRefused(f"the order total is below Stripe's minimum charge amount for {currency}", field="total")
-
-
-def _validate_token(token: str) -> SavedMethod | str:
-    try:
-        return parse_token(token)
-    except Poison as error:
-        raise CommandRefused(str(error), field="payment.token") from None

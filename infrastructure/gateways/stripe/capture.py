@@ -13,8 +13,9 @@ from orderwright.domain.outside import CapturePayment, PaymentCaptured, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, to_rejection
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import cancellation_code, has_expired
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 

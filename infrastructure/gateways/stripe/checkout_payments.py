@@ -11,20 +11,14 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from orderwright.domain import id_encoding
+from orderwright.domain import id_encoding, outside
 from orderwright.domain.errors import OrderwrightError, Poison
-from orderwright.domain.outside import (
-    AuthorizePayment,
-    PaymentAuthorized,
-    PaymentCaptured,
-    PaymentDeclined,
-    Pending,
-    Refused,
-)
+from orderwright.domain.outside import AuthorizePayment, PaymentDeclined, Pending
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
 from orderwright.infrastructure.gateways.stripe import intent_status, radar
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
@@ -63,11 +57,11 @@ class CheckoutPayments:
             # A failed attempt is never final: the customer can try again on the same PaymentIntent.
             waiting = intent_status.incomplete_payment_result(intent.id, intent.created, self._now())
             response = waiting if isinstance(waiting, Pending) else replace(response, hard=False)
-        if isinstance(response, PaymentAuthorized) and saved_method is None:
+        if isinstance(response, outside.PaymentAuthorized) and saved_method is None:
             response = replace(response, one_use=True)
-        if isinstance(response, PaymentAuthorized | PaymentCaptured):
+        if isinstance(response, outside.PaymentAuthorized | outside.PaymentCaptured):
             # Stripe restricts edits of an invoice's payment. The binding already protects a captured payment.
-            is_optional = object_id.startswith("cs_") and isinstance(response, PaymentCaptured)
+            is_optional = object_id.startswith("cs_") and isinstance(response, outside.PaymentCaptured)
             with suppress(Poison) if is_optional else nullcontext():
                 self._tag_authorization(intent, request)
             return replace(response, needs_sync=True) if radar.warnings_of(self._client, intent) else response
@@ -87,11 +81,9 @@ class CheckoutPayments:
         if not self._client.installation.claim(session.id, session.metadata, request.order_id):
             return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
         if (intent := intent_of(self._client, session)) is not None:
-            return (
-                PaymentDeclined(code=intent.code, hard=False)
-                if isinstance(intent, Refused)
-                else self._get_intent(intent)
-            )
+            if isinstance(intent, outside.Refused):
+                return PaymentDeclined(code=intent.code, hard=False)
+            return self._get_intent(intent)
         if session.status == "open":
             self._tag_waiting_order(f"checkout/sessions/{session.id}", session.metadata, request)
             return intent_status.incomplete_payment_result(session.id, session.created, self._now())

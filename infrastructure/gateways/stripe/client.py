@@ -17,7 +17,6 @@ from orderwright.domain import outside_text
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection import is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key as to_stripe_key  # noqa: PLC0414
 from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, T
 from orderwright.infrastructure.gateways.stripe.response_classification import parse

@@ -42,14 +42,10 @@ _OPTIONAL_READS = {
 }
 
 
-def _now() -> datetime:
-    return datetime.now(UTC)
-
-
 class StripeGateway:
     """Thread-safe payment gateway backed by Stripe."""
 
-    def __init__(self, client: Client, *, now: Callable[[], datetime] = _now) -> None:
+    def __init__(self, client: Client, *, now: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
         self._client = client
         self._now = now
         self.listing = StripePaymentListing(client)

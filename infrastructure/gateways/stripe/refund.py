@@ -10,7 +10,8 @@ from orderwright.domain.outside import PaymentRefunded, Pending, RefundPayment, 
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.business_errors import to_rejection
-from orderwright.infrastructure.gateways.stripe.client import Client, Fields, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.client import Client, Fields
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, Refund
 
 _POLL_INTERVAL = timedelta(hours=6)

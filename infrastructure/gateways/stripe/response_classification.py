@@ -5,7 +5,7 @@ docs.stripe.com/error-low-level, docs.stripe.com/api/idempotent_requests and doc
 """
 
 import re
-from typing import NoReturn, TypeVar
+from typing import TypeVar
 
 from pydantic import BaseModel, ValidationError
 
@@ -56,7 +56,8 @@ def _classify_error(response: HttpResponse) -> Problem:
     if status in {401, 403}:
         raise KeyRefused(message)
     if status == 429:
-        _raise_throttled(problem, message, retry_after_s(response))
+        kind = Transient if problem is not None and problem.code == "lock_timeout" else RateLimited
+        raise kind(message, retry_after_s=retry_after_s(response))
     if problem is None or status not in {400, 402, 404}:
         raise OutcomeUnknown(message, retry_after_s=retry_after_s(response), remembered=_is_replayed(response))
     if problem.type == "idempotency_error":
@@ -64,12 +65,6 @@ def _classify_error(response: HttpResponse) -> Problem:
     if response.headers.get("stripe-should-retry") == "true":
         raise Transient(message)
     return problem
-
-
-def _raise_throttled(problem: Problem | None, message: str, delay_s: float | None) -> NoReturn:
-    if problem is not None and problem.code == "lock_timeout":
-        raise Transient(message, retry_after_s=delay_s)
-    raise RateLimited(message, retry_after_s=delay_s)
 
 
 def _parse_error(response: HttpResponse) -> Problem | None:

@@ -9,14 +9,7 @@ from datetime import datetime, timedelta
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
-from orderwright.infrastructure.gateways.stripe.client import (
-    WITH_CHARGE,
-    Client,
-    Fields,
-    intent_path,
-    require_success,
-    to_stripe_key,
-)
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path, require_success
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization, to_authorization, to_decline
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
@@ -46,7 +39,7 @@ class SavedPaymentMethods:
             **metadata.authorization_fields(request.order_id, request.key),
             **WITH_CHARGE,
         }
-        intent = self._client.send("payment_intents", to_stripe_key(request.key), fields, Intent)
+        intent = self._client.send("payment_intents", metadata.to_stripe_key(request.key), fields, Intent)
         if isinstance(intent, Problem) and _is_decline(intent):
             return to_decline(intent)
         return to_authorization(require_success(intent), request, self._now())
@@ -56,7 +49,7 @@ class SavedPaymentMethods:
         since = int((self._now() - LOOK_BACK).timestamp())
         filters: Fields = {"customer": payment_method.customer, "created[gte]": since}
         for summary in self._client.list("payment_intents", Page[IntentSummary], filters):
-            if self._client.installation.created(summary.metadata, to_stripe_key(request.key)):
+            if self._client.installation.created(summary.metadata, metadata.to_stripe_key(request.key)):
                 intent = self._client.find(intent_path(summary.id), Intent, WITH_CHARGE)
                 return to_authorization(intent, request, self._now())
         return None

@@ -5,14 +5,9 @@ from msgspec.structs import replace
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import PaymentVoided, Refused, VoidPayment
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE
-from orderwright.infrastructure.gateways.stripe.client import (
-    WITH_CHARGE,
-    Client,
-    intent_path,
-    require_success,
-    to_stripe_key,
-)
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, require_success
 from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem, Session
 from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 

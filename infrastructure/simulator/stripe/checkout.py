@@ -1,18 +1,12 @@
 """Fake Checkout Sessions (Stripe's hosted payment page)."""
 
-from orderwright.infrastructure.simulator.stripe import intents
+from orderwright.infrastructure.simulator.stripe import intents, request_bodies
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
-from orderwright.infrastructure.simulator.stripe.request_bodies import (
-    ConfirmIntent,
-    CreateIntent,
-    CreateSession,
-    UpdateSession,
-)
 from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(store: ObjectStore, behavior: Behavior, body: CreateSession) -> StripeObject:
+def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateSession) -> StripeObject:
     """Create a session. Its PaymentIntent is not created until the customer pays."""
     return store.add(
         "cs_test",
@@ -35,7 +29,7 @@ def create(store: ObjectStore, behavior: Behavior, body: CreateSession) -> Strip
     )
 
 
-def update(store: ObjectStore, object_id: str, body: UpdateSession) -> StripeObject:
+def update(store: ObjectStore, object_id: str, body: request_bodies.UpdateSession) -> StripeObject:
     session = store.get("checkout.session", object_id)
     session["metadata"] = {**(session["metadata"] or {}), **body.metadata}
     return session
@@ -46,7 +40,7 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
     session = _get_open(store, object_id)
     if session["mode"] == "subscription":
         return _subscribe(store, behavior, session, method)
-    body = CreateIntent(
+    body = request_bodies.CreateIntent(
         amount=session["amount_total"],
         currency=session["currency"],
         customer=session["customer"],
@@ -55,7 +49,12 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
         **session["payment_intent_data"],
     )
     session["payment_intent"] = session["payment_intent"] or intents.create(store, behavior, body)["id"]
-    complete(store, intents.confirm(store, behavior, session["payment_intent"], ConfirmIntent(payment_method=method)))
+    complete(
+        store,
+        intents.confirm(
+            store, behavior, session["payment_intent"], request_bodies.ConfirmIntent(payment_method=method)
+        ),
+    )
     return session
 
 
@@ -64,7 +63,7 @@ def _subscribe(store: ObjectStore, behavior: Behavior, session: StripeObject, me
     invoice, is_trial = store.add("in", "invoice")["id"], session["subscription_data"]["trial_period_days"] > 0
     status = "no_payment_required"
     if not is_trial:
-        body = CreateIntent(
+        body = request_bodies.CreateIntent(
             amount=session["amount_total"], currency=session["currency"], payment_method=method, confirm=True
         )
         intent = intents.create(store, behavior, body)

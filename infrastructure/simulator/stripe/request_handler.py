@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from random import random
 from secrets import token_hex
 from threading import Lock
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import parse_qsl
 
-from pydantic import ValidationError
+from pydantic import BaseModel, ValidationError
 
 from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, radar, refunds, routes
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
@@ -21,6 +21,8 @@ from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyS
 from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, CreateRefund, to_api_error
 from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
+
+M = TypeVar("M", bound=BaseModel)
 
 _KEY = re.compile(r"[sr]k_test_\w+")
 _BRACKETED_KEY = re.compile(r"\[([^\]]*)\]")
@@ -49,7 +51,6 @@ class RequestHandler:
         try:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)
-            _authenticate(request)
             _check_permission(request, self._behavior)
             return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
         except ApiError as error:
@@ -63,7 +64,10 @@ class RequestHandler:
 
     def _handle_post(self, request: Request) -> Reply:
         key, behavior = request.headers.get("idempotency-key") or token_hex(16), _sample_faults(self._behavior)
-        _inject_throttling(behavior)
+        if behavior.fault == "too_many":
+            raise ApiError(429, "invalid_request_error", "Too many requests", code="rate_limit")
+        if behavior.fault == "lock_timeout":
+            raise ApiError(429, "invalid_request_error", "The object is locked by another request", code="lock_timeout")
         with self._lock:
             reply = self._idempotency.begin(key, f"{request.path} {request.form}", self._store.now())
         if reply is None:
@@ -90,11 +94,8 @@ class RequestHandler:
         match = routes.find(request.method, request.path.removeprefix("/v1/"))
         if match is None:
             raise ApiError(404, "invalid_request_error", f"Unrecognized request URL ({request.method}: {request.path})")
-        (route, object_id), form = match, decode(request.form)
-        try:
-            body = route.body.model_validate(form)
-        except ValidationError as error:
-            raise to_api_error(error, form) from None
+        route, object_id = match
+        body = _validate(route.body, decode(request.form))
         with self._lock:
             catch_up(self._store, self._behavior)
             self._store.request = {"id": f"req_{token_hex(7)}", "idempotency_key": key or None}
@@ -106,7 +107,7 @@ class RequestHandler:
         params = _parse_json_body(request)
         with self._lock:
             if request.path == "/control":
-                self._behavior = _apply_changes(self._behavior, params)
+                self._behavior = _validate(Behavior, self._behavior.model_dump() | params)
                 return _json(self._behavior.model_dump())
             if request.path.startswith("/customers/"):
                 return _json(self._act_as_customer(request.path.removeprefix("/customers/"), params))
@@ -123,10 +124,7 @@ class RequestHandler:
         return intent
 
     def _act_as_bank(self, object_id: str, params: dict[str, Any]) -> StripeObject:
-        try:
-            action = BankAction.model_validate(params)
-        except ValidationError as error:
-            raise to_api_error(error, params) from None
+        action = _validate(BankAction, params)
         store = self._store
         catch_up(store, self._behavior)
         if object_id.startswith("re_"):
@@ -147,6 +145,9 @@ class RequestHandler:
 
 
 def _check_permission(request: Request, behavior: Behavior) -> None:
+    if not _KEY.fullmatch(_api_key(request)):
+        message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
+        raise ApiError(401, "invalid_request_error", message, replayable=False)
     path = request.path.replace("checkout/", "checkout_").replace("radar/", "").replace("invoice_payments", "invoices")
     resource = path.split("/")[2].removesuffix("s")
     permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
@@ -163,12 +164,6 @@ def _api_key(request: Request) -> str:
     return credentials if scheme.lower() == "bearer" else ""
 
 
-def _authenticate(request: Request) -> None:
-    if not _KEY.fullmatch(_api_key(request)):
-        message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
-        raise ApiError(401, "invalid_request_error", message, replayable=False)
-
-
 def _parse_json_body(request: Request) -> dict[str, Any]:
     try:
         params = json.loads(request.form or "{}") if request.method != "GET" else {}
@@ -179,9 +174,9 @@ def _parse_json_body(request: Request) -> dict[str, Any]:
     return params
 
 
-def _apply_changes(behavior: Behavior, params: dict[str, Any]) -> Behavior:
+def _validate(model: type[M], params: dict[str, Any]) -> M:
     try:
-        return Behavior.model_validate({**behavior.model_dump(), **params})
+        return model.model_validate(params)
     except ValidationError as error:
         raise to_api_error(error, params) from None
 
@@ -191,13 +186,6 @@ def _sample_faults(behavior: Behavior) -> Behavior:
     if behavior.share == 1 or random() < behavior.share:
         return behavior
     return behavior.model_copy(update={"fault": "none", "slow_s": 0.0, "late_s": 0.0})
-
-
-def _inject_throttling(behavior: Behavior) -> None:
-    if behavior.fault == "too_many":
-        raise ApiError(429, "invalid_request_error", "Too many requests", code="rate_limit")
-    if behavior.fault == "lock_timeout":
-        raise ApiError(429, "invalid_request_error", "The object is locked by another request", code="lock_timeout")
 
 
 def _json(obj: StripeObject) -> Reply:

@@ -44,6 +44,14 @@ def _retrieve_route(kind: str) -> Route:
     return Route(request_bodies.NoParameters, lambda store, _, object_id, __: store.get(kind, object_id))
 
 
+def _create_route(model: type[request_bodies.Body], create: Callable[..., StripeObject]) -> Route:
+    return Route(model, lambda store, behavior, _, body: create(store, behavior, body))
+
+
+def _update_route(model: type[request_bodies.Body], update: Callable[..., StripeObject]) -> Route:
+    return Route(model, lambda store, _, object_id, body: update(store, object_id, body))
+
+
 def _list_route(kind: str, body: type[request_bodies.Page]) -> Route:
     """Build a list route. Each parameter that `body` adds to `Page` filters on the field of that name."""
 
@@ -98,35 +106,19 @@ _GET_ROUTES: Mapping[str, Route] = {
 }
 
 _POST_ROUTES: Mapping[str, Route] = {
-    "payment_intents": Route(
-        request_bodies.CreateIntent, lambda store, behavior, _, body: intents.create(store, behavior, body)
-    ),
-    "payment_intents/*": Route(request_bodies.UpdateIntent, lambda store, _, pi, body: intents.update(store, pi, body)),
+    "payment_intents": _create_route(request_bodies.CreateIntent, intents.create),
+    "payment_intents/*": _update_route(request_bodies.UpdateIntent, intents.update),
     "payment_intents/*/confirm": Route(request_bodies.ConfirmIntent, _confirm),
-    "payment_intents/*/capture": Route(
-        request_bodies.CaptureIntent, lambda store, _, pi, body: intents.capture(store, pi, body)
-    ),
-    "payment_intents/*/cancel": Route(
-        request_bodies.CancelIntent, lambda store, _, pi, body: intents.cancel(store, pi, body)
-    ),
-    "refunds": Route(
-        request_bodies.CreateRefund, lambda store, behavior, _, body: refunds.create(store, behavior, body)
-    ),
-    "disputes/*": Route(
-        request_bodies.UpdateDispute, lambda store, _, dp, body: disputes.submit_evidence(store, dp, body)
-    ),
-    "checkout/sessions": Route(
-        request_bodies.CreateSession, lambda store, behavior, _, body: checkout.create(store, behavior, body)
-    ),
-    "checkout/sessions/*": Route(
-        request_bodies.UpdateSession, lambda store, _, cs, body: checkout.update(store, cs, body)
-    ),
-    "checkout/sessions/*/expire": Route(
-        request_bodies.NoParameters, lambda store, _, cs, __: checkout.expire(store, cs)
+    "payment_intents/*/capture": _update_route(request_bodies.CaptureIntent, intents.capture),
+    "payment_intents/*/cancel": _update_route(request_bodies.CancelIntent, intents.cancel),
+    "refunds": _create_route(request_bodies.CreateRefund, refunds.create),
+    "disputes/*": _update_route(request_bodies.UpdateDispute, disputes.submit_evidence),
+    "checkout/sessions": _create_route(request_bodies.CreateSession, checkout.create),
+    "checkout/sessions/*": _update_route(request_bodies.UpdateSession, checkout.update),
+    "checkout/sessions/*/expire": _update_route(
+        request_bodies.NoParameters, lambda store, cs, _: checkout.expire(store, cs)
     ),
     "reviews/*/approve": Route(request_bodies.NoParameters, lambda store, _, prv, __: radar.approve(store, prv)),
     "customers": Route(request_bodies.CreateCustomer, lambda store, _, __, body: customers.create(store, body)),
-    "payment_methods/*/attach": Route(
-        request_bodies.Attach, lambda store, _, pm, body: customers.attach(store, pm, body)
-    ),
+    "payment_methods/*/attach": _update_route(request_bodies.Attach, customers.attach),
 }

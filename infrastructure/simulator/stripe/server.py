@@ -5,7 +5,6 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from secrets import token_hex
 from urllib.parse import urlsplit
 
-from orderwright.infrastructure.simulator.stripe.idempotency import Reply
 from orderwright.infrastructure.simulator.stripe.request_handler import Request, RequestHandler
 
 HOST = "127.0.0.1"
@@ -59,10 +58,7 @@ class _Handler(BaseHTTPRequestHandler):
         reply = self.server.handler.handle(request)
         if reply.lost:
             self.close_connection = True
-        else:
-            self._send(reply)
-
-    def _send(self, reply: Reply) -> None:
+            return
         self.send_response(reply.status)
         headers = {"Content-Type": "application/json", "Request-Id": f"req_{token_hex(7)}", **dict(reply.headers)}
         for name, value in headers.items():
