@@ -5,16 +5,9 @@ Reads are linearizable: a read sees every write that completed before the read b
 
 from collections.abc import Iterator, Sequence
 
+from orderwright.infrastructure.etcd import json_encoding
 from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
-from orderwright.infrastructure.etcd.json_encoding import (
-    Json,
-    KvResult,
-    Reply,
-    int_field,
-    parse_reply,
-    prefix_end,
-    to_base64,
-)
+from orderwright.infrastructure.etcd.json_encoding import Json, KvResult, Reply, int_field, to_base64
 from orderwright.infrastructure.etcd.transport import Refused, Transport
 from orderwright.infrastructure.tls_warning import warn_if_remote
 
@@ -40,7 +33,7 @@ class Etcd:
 
     def get_prefix(self, prefix: str, *, limit: int = 0, newest_before: str | None = None) -> KvResult:
         """List keys with a prefix in ascending order, or those before the key `newest_before` in descending order."""
-        request: Json = {"key": to_base64(prefix), "range_end": prefix_end(prefix), "limit": str(limit)}
+        request: Json = {"key": to_base64(prefix), "range_end": json_encoding.prefix_end(prefix), "limit": str(limit)}
         if newest_before is not None:
             request |= {"range_end": to_base64(newest_before), "sort_order": "DESCEND", "sort_target": "KEY"}
         return self._range(request)
@@ -54,8 +47,8 @@ class Etcd:
         deadline_s: float | None = None,
     ) -> KvResult:
         """Run `then` if all comparisons hold, else `otherwise`. Must be safe to send twice; see `transport`."""
-        body = {"compare": list(compare), "success": list(then), "failure": list(otherwise)}
-        return parse_reply(self._call("/v3/kv/txn", body, deadline_s))
+        body = json_encoding.if_then(compare, then, otherwise)
+        return json_encoding.parse_reply(self._call("/v3/kv/txn", body, deadline_s))
 
     def grant(self, seconds: int, *, deadline_s: float | None = None) -> int:
         """Create a lease with this TTL and return its ID."""
@@ -102,7 +95,7 @@ class Etcd:
         self._transport.close()
 
     def _range(self, request: Json) -> KvResult:
-        return parse_reply(self._call("/v3/kv/range", request))
+        return json_encoding.parse_reply(self._call("/v3/kv/range", request))
 
     def _call(self, path: str, body: Json, deadline_s: float | None = None) -> Reply:
         return self._transport.call(path, body, deadline_s=min(deadline_s or self.deadline_s, self.deadline_s))

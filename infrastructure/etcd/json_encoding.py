@@ -5,7 +5,7 @@ The gateway encodes keys and values as base64 and 64-bit integers as strings. It
 
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
@@ -111,10 +111,7 @@ def parse_entry(body: Mapping[str, Any]) -> KeyValue:
 
 def parse_reply(reply: Reply) -> KvResult:
     """Parse the response to a range request or transaction."""
-    return _parse_result(reply.body, reply)
-
-
-def _parse_result(body: Json, reply: Reply) -> KvResult:
+    body = reply.body
     responses = body.get("responses", ())
     ranges = [body, *(item["response_range"] for item in responses if "response_range" in item)]
     return KvResult(
@@ -122,6 +119,6 @@ def _parse_result(body: Json, reply: Reply) -> KvResult:
         at=reply.at,
         succeeded=bool(body.get("succeeded", False)),
         entries=[parse_entry(item) for body in ranges for item in body.get("kvs", ())],
-        parts=[_parse_result(item["response_txn"], reply) for item in responses if "response_txn" in item],
+        parts=[parse_reply(replace(reply, body=item["response_txn"])) for item in responses if "response_txn" in item],
         retried=reply.retried,
     )

@@ -28,21 +28,9 @@ from orderwright.application.leases.manager import boot_clock
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.infrastructure.etcd import json_encoding
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.json_encoding import (
-    Json,
-    KeyValue,
-    KvResult,
-    absent,
-    delete,
-    equals,
-    if_then,
-    nested,
-    present,
-    put,
-    read,
-    unchanged,
-)
+from orderwright.infrastructure.etcd.json_encoding import Json, KeyValue, KvResult, absent, equals, put, read
 from orderwright.infrastructure.postgres import fencing_tokens
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.fencing_tokens import Fence, FencingTokens
@@ -185,7 +173,7 @@ class EtcdLeases:
             if owner is not None:
                 keys = [owner.key, *(self._grants.pop(grant) for grant in owned)]
                 for start in range(0, len(keys), BATCH_SIZE):
-                    parts = [nested(_delete_if_owned(key)) for key in keys[start : start + BATCH_SIZE]]
+                    parts = [json_encoding.nested(_delete_if_owned(key)) for key in keys[start : start + BATCH_SIZE]]
                     self._client.transact([], parts, deadline_s=RELEASE_TIMEOUT_S)
         finally:
             self.abandon(holder)
@@ -206,7 +194,7 @@ class EtcdLeases:
     def _create(self, owner: _Owner, key: str, value: bytes, base: int, time: timedelta) -> int | None:
         """Create the key on a new etcd lease, so it gets a full TTL. Return the revision, or None on conflict."""
         lease = self._client.grant(_seconds(time))
-        conditions = [absent(key), present(owner.key.key), equals(self._base_key, str(base).encode())]
+        conditions = [absent(key), json_encoding.present(owner.key.key), equals(self._base_key, str(base).encode())]
         result = self._client.transact(conditions, [put(key, value, lease=lease)], [read(key)])
         return _write_revision(result, key, value)
 
@@ -244,7 +232,7 @@ class EtcdLeases:
         for entry in self._client.get(self._base_key).entries:
             if int(entry.value) < greatest:
                 update = put(self._base_key, str(greatest).encode())
-                self._client.transact([unchanged(self._base_key, entry.changed)], [update])
+                self._client.transact([json_encoding.unchanged(self._base_key, entry.changed)], [update])
 
     def _move(self, keys: Sequence[_OwnedKey], time: timedelta) -> set[str]:
         """Move still-owned keys to a new etcd lease and return their names.
@@ -259,7 +247,7 @@ class EtcdLeases:
             pending = [key for key in keys if key.key not in renewed]
             for start in range(0, len(pending), BATCH_SIZE):
                 batch = pending[start : start + BATCH_SIZE]
-                parts = [nested(_move_if_owned(key, lease)) for key in batch]
+                parts = [json_encoding.nested(_move_if_owned(key, lease)) for key in batch]
                 result = self._client.transact([], parts, deadline_s=deadline_s)
                 for key, part in zip(batch, result.parts, strict=True):
                     key.changed = _last_write(key, part, result)
@@ -273,7 +261,9 @@ class EtcdLeases:
 
     def _delete(self, key: _OwnedKey) -> bool:
         """Delete an owned key. The timeout is short: the key expires anyway, and shutdown may release many."""
-        result = self._client.transact([equals(key.key, key.value)], [delete(key.key)], deadline_s=RELEASE_TIMEOUT_S)
+        result = self._client.transact(
+            [equals(key.key, key.value)], [json_encoding.delete(key.key)], deadline_s=RELEASE_TIMEOUT_S
+        )
         # If a retry does not find the unexpired key, an earlier attempt must have deleted it.
         return result.succeeded or (result.retried and self._clock() < key.until)
 
@@ -319,9 +309,9 @@ def _last_write(key: _OwnedKey, move: KvResult, transaction: KvResult) -> int:
 
 def _move_if_owned(key: _OwnedKey, lease: int) -> Json:
     """Build a move that requires an unchanged key, so a delayed duplicate of an old renewal cannot move it back."""
-    conditions = [unchanged(key.key, key.changed), equals(key.key, key.value)]
-    return if_then(conditions, [put(key.key, key.value, lease=lease)], [read(key.key)])
+    conditions = [json_encoding.unchanged(key.key, key.changed), equals(key.key, key.value)]
+    return json_encoding.if_then(conditions, [put(key.key, key.value, lease=lease)], [read(key.key)])
 
 
 def _delete_if_owned(key: _OwnedKey) -> Json:
-    return if_then([equals(key.key, key.value)], [delete(key.key)])
+    return json_encoding.if_then([equals(key.key, key.value)], [json_encoding.delete(key.key)])

@@ -52,12 +52,7 @@ class EtcdSettings:
         newest = self._newest(current)
         if newest.version != expected:
             return self._by_request(request) or _raise_stale(expected, newest.version)
-        at = max(newest.at, current.at)  # the members' clocks may differ
-        change = Change(version=expected + 1, values=json.loads(text), who=who, why=why, at=at)
-        result = self._put(current, change, text, request)
-        if result.succeeded:
-            return _revision(change)
-        return self._by_request(request) or _raise_stale(expected, self._newest(result).version)
+        return self._put(current, expected + 1, text, who=who, why=why, request=request)
 
     def restore(self, cached: Revision, *, who: str, why: str, request: str) -> Revision:
         """Republish cached settings that the cluster has lost.
@@ -72,12 +67,7 @@ class EtcdSettings:
                 f"nothing to restore: the settings in etcd (version {newest.version}) are at least as recent as "
                 f"the copy cached on this host (version {cached.version})"
             )
-        version = cached.version + RESTORE_VERSION_GAP
-        change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, current.at))
-        result = self._put(current, change, text, request)
-        if result.succeeded:
-            return _revision(change)
-        return self._by_request(request) or _raise_stale(newest.version, self._newest(result).version)
+        return self._put(current, cached.version + RESTORE_VERSION_GAP, text, who=who, why=why, request=request)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
         """Return changes, newest first."""
@@ -122,20 +112,23 @@ class EtcdSettings:
     def _newest(self, current: KvResult) -> Change:
         return next((_change(entry) for entry in current.entries if entry.key == self._current), INITIAL)
 
-    def _put(self, current: KvResult, change: Change, text: str, request: str) -> KvResult:
-        fields = {"version": change.version, "document": text, "who": change.who, "why": change.why}
-        value = json.dumps({**fields, "at": change.at.isoformat()}).encode()
+    def _put(self, current: KvResult, version: int, text: str, *, who: str, why: str, request: str) -> Revision:
+        """Store the version after `current`. Raises `StaleVersion` if another request has changed the settings."""
+        newest = self._newest(current)
+        at = max(newest.at, current.at)  # the members' clocks may differ
+        value = json.dumps(
+            {"version": version, "document": text, "who": who, "why": why, "at": at.isoformat()}
+        ).encode()
         by_request = self._key_of_request(request)
         before = next((entry.changed for entry in current.entries), 0)
-        return self._client.transact(
+        result = self._client.transact(
             [unchanged(self._current, before), absent(by_request)],
-            [
-                put(self._current, value),
-                put(self._key_of(change.version), value),
-                put(by_request, str(change.version).encode()),
-            ],
+            [put(self._current, value), put(self._key_of(version), value), put(by_request, str(version).encode())],
             [read(self._current)],
         )
+        if result.succeeded:
+            return Revision(version=version, values=json.loads(text))
+        return self._by_request(request) or _raise_stale(newest.version, self._newest(result).version)
 
     def _by_request(self, request: str) -> Revision | None:
         """Return the revision created by an earlier attempt of this request, if any."""

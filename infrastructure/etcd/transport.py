@@ -162,13 +162,10 @@ class Transport:
                 redirect=False,
                 preload_content=False,
             )
-        except SSLError as error:
-            self._pools.pop(endpoint, None)  # reload the certificate files next time; they may have been renewed
-            raise _MemberUnavailable(f"TLS: {_reason(error)}") from error
-        except Timeout as error:
-            raise _MemberTimeout(type(error).__name__) from error
         except (HTTPError, OSError) as error:
-            raise _MemberUnavailable(type(error).__name__) from error
+            if isinstance(error, SSLError):
+                self._pools.pop(endpoint, None)  # reload the certificate files next time; they may have been renewed
+            raise _member_error(error) from error
 
     def _receive(self, response: urllib3.BaseHTTPResponse, timeout_s: float) -> Reply:
         deadline = time.monotonic() + timeout_s
@@ -178,12 +175,8 @@ class Transport:
                 parts.append(chunk)
                 if time.monotonic() > deadline or sum(map(len, parts)) > MAX_RESPONSE_BYTES:
                     raise _MemberTimeout("response too slow or too large")
-        except SSLError as error:
-            raise _MemberUnavailable(f"TLS: {_reason(error)}") from error
-        except Timeout as error:
-            raise _MemberTimeout(type(error).__name__) from error
         except (HTTPError, OSError) as error:
-            raise _MemberUnavailable(type(error).__name__) from error
+            raise _member_error(error) from error
         finally:
             response.release_conn() if parts else response.close()
         body = b"".join(parts)
@@ -235,6 +228,13 @@ class Transport:
         return StoreUnavailable(f"etcd did not respond within {deadline_s:g} s ({details})")
 
 
+def _member_error(error: Exception) -> _MemberUnavailable:
+    if isinstance(error, SSLError):
+        return _MemberUnavailable(f"TLS: {_reason(error)}")
+    kind = _MemberTimeout if isinstance(error, Timeout) else _MemberUnavailable
+    return kind(type(error).__name__)
+
+
 def _parse_object(line: bytes) -> dict[str, Any]:
     try:
         document = json.loads(line)
@@ -251,12 +251,9 @@ def _response_error(document: Json, status: int) -> Exception:
     code = int(document.get("code") or 0)
     if code == UNAUTHENTICATED or any(fragment in reason for fragment in STALE_TOKEN):
         return _StaleToken()
-    if code == DENIED:
-        return PermissionDenied(
-            f"etcd rejected the user in the `etcd_user` setting: {reason}; check that user's password and permissions"
-        )
-    if any(fragment in reason for fragment in AUTH_ERRORS):
-        return Misconfigured(
+    if code == DENIED or any(fragment in reason for fragment in AUTH_ERRORS):
+        kind = PermissionDenied if code == DENIED else Misconfigured
+        return kind(
             f"etcd rejected the user in the `etcd_user` setting: {reason}; check that user's password and permissions"
         )
     if code in RETRYABLE_CODES or code == 0:

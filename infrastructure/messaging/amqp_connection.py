@@ -2,13 +2,18 @@
 
 After sending a batch, the connection waits until RabbitMQ has confirmed every message. After a timeout, the caller must
 discard the connection, because confirmations for the failed batch may still arrive.
+
+With `amqps://`, the client always verifies the server's certificate and hostname. Each new connection reads the
+certificate files again, so a renewed certificate takes effect without a restart.
 """
 
 import select
 import socket
 import ssl
 from collections.abc import Sequence
+from contextlib import suppress
 from time import monotonic, sleep
+from urllib.parse import urlsplit
 
 import amqp
 from kombu.transport import pyamqp
@@ -19,7 +24,6 @@ from orderwright.infrastructure.messaging.amqp_frame_sanitizer import original_s
 from orderwright.infrastructure.messaging.connection import SEND_PAUSES_S, BrokerConnection, BrokerTimeout, OnMessage
 from orderwright.infrastructure.messaging.node_selection import connection_order, record_failure
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.tls import explain_tls_error, tls_options
 from orderwright.infrastructure.messaging.topology import queue_arguments
 from orderwright.infrastructure.messaging.type_aliases import Untyped
 
@@ -291,12 +295,10 @@ class AmqpConnection(BrokerConnection):
     # Shutdown
 
     def close(self) -> None:
-        try:
+        with suppress(Exception):  # the connection is discarded either way
             if self._raw is not None and self._raw.connected:
                 self._raw.transport.sock.settimeout(1.0)
                 self._raw.close()
-        except Exception:  # noqa: BLE001, S110 - the connection is discarded either way
-            pass
         self.collect()
 
     def collect(self) -> None:
@@ -311,7 +313,37 @@ class AmqpConnection(BrokerConnection):
         transport = getattr(connection, "_transport", None)
         sock = getattr(transport, "sock", None)
         if sock is not None:
-            try:
+            with suppress(OSError):  # already closed
                 sock.shutdown(socket.SHUT_RDWR)
-            except OSError:  # already closed
-                return
+
+
+class TlsHandshakeError(ConnectionError):
+    """The TLS handshake with the broker failed. No credentials or messages were sent."""
+
+
+def tls_options(settings: BrokerSettings, url: str) -> dict[str, Untyped]:
+    """Return py-amqp's SSL options. It verifies the hostname only if `server_hostname` is set."""
+    return {
+        "cert_reqs": ssl.CERT_REQUIRED,
+        "server_hostname": urlsplit(url).hostname,
+        "ca_certs": None if settings.ca is None else str(settings.ca),
+        "certfile": None if settings.certificate is None else str(settings.certificate),
+        "keyfile": None if settings.key is None else str(settings.key),
+    }
+
+
+def host_and_port(url: str) -> str:
+    """Return the host and port of a URL, without credentials."""
+    return urlsplit(url).netloc.rpartition("@")[2]
+
+
+def explain_tls_error(error: ssl.SSLError, url: str) -> TlsHandshakeError:
+    """Convert an SSL error into one that tells the operator what to check."""
+    address = host_and_port(url)
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return TlsHandshakeError(
+            f"cannot verify the broker certificate of {address}: {error.verify_message}. Check the host and broker_ca"
+        )
+    return TlsHandshakeError(
+        f"{address}: TLS handshake failed ({error.reason}): check the TLS port and whether broker_cert is required"
+    )

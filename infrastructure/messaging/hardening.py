@@ -21,19 +21,15 @@ Check = Callable[[Inbound], str | None]
 
 def harden_kombu() -> None:
     kombu.compression._decoders.clear()  # noqa: SLF001 - there is no public way
-    for name in ("pickle", "yaml", "msgpack", "application/data", "application/text"):
-        _remove_serializer(name)
-
-
-def _remove_serializer(name: str) -> None:
     registry = kombu.serialization.registry
-    content_type = registry.name_to_type.get(name)
-    for table in (registry._encoders, registry._decoders):  # noqa: SLF001 - `unregister` raises for what is not installed
-        table.pop(name, None)
-        table.pop(content_type, None)
-    if content_type is not None:
-        registry.type_to_name.pop(content_type, None)
-        registry.name_to_type.pop(name, None)
+    for name in ("pickle", "yaml", "msgpack", "application/data", "application/text"):
+        content_type = registry.name_to_type.get(name)
+        for table in (registry._encoders, registry._decoders):  # noqa: SLF001 - `unregister` raises if it is missing
+            table.pop(name, None)
+            table.pop(content_type, None)
+        if content_type is not None:
+            registry.type_to_name.pop(content_type, None)
+            registry.name_to_type.pop(name, None)
 
 
 def json_only(limit: int, deliveries: int = 20) -> Check:

@@ -15,16 +15,11 @@ from typing import Any
 
 import psycopg
 from psycopg import sql
+from psycopg.abc import Params
 
+from orderwright.infrastructure import postgres_failover
 from orderwright.infrastructure.messaging.connection import BrokerTimeout
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.postgres_failover import (
-    Primary,
-    build_dsn,
-    register_connection,
-    reject_stale_primary,
-    session_pid,
-)
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 
 Row = tuple[Any, ...]
@@ -59,11 +54,16 @@ class SingleConnectionPool:
         self.is_pooled = False
 
     def open(self) -> None:
-        self._connection = connection = Primary.connect(dsn_with_defaults(self._settings), autocommit=True)
+        self._connection = connection = postgres_failover.Primary.connect(
+            dsn_with_defaults(self._settings), autocommit=True
+        )
         with self.connection():
-            register_connection(connection, self._settings.postgres_dsn)
+            postgres_failover.register_connection(connection, self._settings.postgres_dsn)
             durable = "on" if self._settings.durable and not self._consuming else "off"
-            self.is_pooled = connection.execute(SET_DURABILITY, [durable, session_pid(connection)]).fetchone() is None
+            self.is_pooled = (
+                connection.execute(SET_DURABILITY, [durable, postgres_failover.session_pid(connection)]).fetchone()
+                is None
+            )
         if self.is_pooled:
             connection.prepare_threshold = None
 
@@ -78,11 +78,13 @@ class SingleConnectionPool:
                     raise BrokerTimeout(f"the database did not respond in {self._io_timeout_s:g} s") from error
                 raise
 
-    def listen(self, channel: str) -> None:
-        if self.is_pooled:
-            return
+    def execute(self, query: str | sql.Composed, arguments: Params | None = None) -> psycopg.Cursor[Row]:
         with self.connection() as connection:
-            connection.execute(sql.SQL("LISTEN {}").format(sql.Identifier(channel)))
+            return connection.execute(query, arguments)
+
+    def listen(self, channel: str) -> None:
+        if not self.is_pooled:
+            self.execute(sql.SQL("LISTEN {}").format(sql.Identifier(channel)))
 
     def on_notify(self, callback: Callable[[str], None]) -> None:
         with self.connection() as connection:
@@ -116,11 +118,11 @@ class SingleConnectionPool:
     def _open_connection(self) -> psycopg.Connection[Row]:
         if self._connection is None or self._connection.closed:
             raise psycopg.OperationalError("the connection is closed")
-        reject_stale_primary(self._connection)
+        postgres_failover.reject_stale_primary(self._connection)
         return self._connection
 
 
 def dsn_with_defaults(settings: BrokerSettings) -> str:
     """Return the current DSN with default timeouts and keepalives added."""
     connect_timeout = str(max(2, round(settings.connect_timeout_s)))  # libpq's minimum is 2
-    return build_dsn(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})
+    return postgres_failover.build_dsn(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})

@@ -105,8 +105,7 @@ class Channel(kombu_pgmq.Channel):
     # Queues
 
     def _has_queue(self, queue: str, **kwargs: Untyped) -> bool:
-        with self.link.connection() as connection:
-            row = connection.execute(EXISTS, [queue]).fetchone()
+        row = self.link.execute(EXISTS, [queue]).fetchone()
         return bool(row and row[0])
 
     def _new_queue(self, queue: str, **kwargs: Untyped) -> None:
@@ -119,22 +118,16 @@ class Channel(kombu_pgmq.Channel):
             self.pgmq.create_queue(queue)
 
     def drop(self, queue: str) -> None:
-        with self.link.connection() as connection:
-            connection.execute(DROP, [queue])
+        self.link.execute(DROP, [queue])
 
     def drop_abandoned_queues(self, older_than_s: float) -> int:
         """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
-        with self.link.connection() as connection:
-            old = connection.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLY_PREFIX, older_than_s]).fetchall()
-        return sum(self._drop_if_unlocked(queue) for (queue,) in old)
-
-    def _drop_if_unlocked(self, queue: str) -> int:
-        with self.link.connection() as connection:
-            return connection.execute(DROP_IF_UNLOCKED, {"queue": queue, "reader": CONSUMER_LOCK_CLASS}).rowcount
+        old = self.link.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLY_PREFIX, older_than_s]).fetchall()
+        locks = [{"queue": queue, "reader": CONSUMER_LOCK_CLASS} for (queue,) in old]
+        return sum(self.link.execute(DROP_IF_UNLOCKED, lock).rowcount for lock in locks)
 
     def _size(self, queue: str) -> int:
-        with self.link.connection() as connection:
-            row = connection.execute(LENGTH, [queue]).fetchone()
+        row = self.link.execute(LENGTH, [queue]).fetchone()
         return int(row[0]) if row else 0
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Untyped) -> Untyped:  # noqa: FBT001, FBT002
@@ -147,8 +140,7 @@ class Channel(kombu_pgmq.Channel):
         """Listen without PGMQ's trigger, which serializes senders on one row per queue. `flush` notifies instead."""
         self.link.listen(notify_channel(queue))
         if queue.startswith(TEMPORARY_REPLY_PREFIX):
-            with self.link.connection() as connection:
-                connection.execute(LOCK_QUEUE, [CONSUMER_LOCK_CLASS, queue])
+            self.link.execute(LOCK_QUEUE, [CONSUMER_LOCK_CLASS, queue])
 
     # Sending
 
@@ -173,8 +165,7 @@ class Channel(kombu_pgmq.Channel):
             raise Empty
         self.connection.ready_queues.discard(queue)
         limit = self.connection.row_limit
-        with self.link.connection() as connection:
-            rows = connection.execute(READ, [limit, queue, self.visibility_timeout, batch_size]).fetchall()
+        rows = self.link.execute(READ, [limit, queue, self.visibility_timeout, batch_size]).fetchall()
         if not rows:
             raise Empty
         if len(rows) == batch_size:
@@ -223,10 +214,9 @@ class Channel(kombu_pgmq.Channel):
 
     def _set_visibility(self, messages: Sequence[Message], seconds: int) -> None:
         for queue, held in _by_queue(messages).items():
+            ids = [message.delivery_info["pgmq_msg_id"] for message in held]
             with self.link.connection() as connection:
-                connection.execute(
-                    SET_VISIBILITY, [[message.delivery_info["pgmq_msg_id"] for message in held], queue, seconds]
-                )
+                connection.execute(SET_VISIBILITY, [ids, queue, seconds])
                 if not seconds:
                     connection.execute(NOTIFY, [notify_channel(queue)])
 

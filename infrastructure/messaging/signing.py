@@ -52,7 +52,7 @@ class Keyring:
         keys = self._current()
         name = next(iter(keys))
         headers = {**message.headers, KEY: name}
-        body = _signing_input(message.queue, message.body, _properties(message), headers)
+        body = _signing_input(message, headers)
         return replace(message, headers={**headers, SIGNATURE: hmac.digest(keys[name], body, "sha256").hex()})
 
     def signature_error(self, message: Inbound) -> str | None:
@@ -63,7 +63,7 @@ class Keyring:
         secret = self._current().get(name)
         if secret is None:
             return f"signed with an unknown key: {ascii(name)[:40]}"
-        body = _signing_input(message.queue, message.body, _properties(message), message.headers)
+        body = _signing_input(message, message.headers)
         expected = hmac.digest(secret, body, "sha256").hex()
         if not hmac.compare_digest(expected.encode(), signature.encode("utf-8", "replace")):
             return f"invalid signature for the key {ascii(name)[:40]}"
@@ -140,20 +140,16 @@ def _file_version(path: Path) -> tuple[int, int, int] | None:
     return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
 
-def _properties(message: Inbound | Outbound) -> tuple[str | None, ...]:
-    return message.content_type, message.message_id, message.correlation_id, message.reply_to
-
-
-def _signing_input(queue: str, body: bytes, properties: tuple[str | None, ...], headers: Mapping[str, object]) -> bytes:
+def _signing_input(message: Inbound | Outbound, headers: Mapping[str, object]) -> bytes:
     """Return the bytes to sign: the body, queue, content type, IDs, reply address and Orderwright's `ow-` headers.
 
     Length prefixes make the encoding unambiguous. Other headers are excluded because the broker adds some in transit.
     The signature does not prevent replays, which are harmless because all message handlers are idempotent.
     """
-    parts = [queue, *properties]
+    parts = [message.queue, message.content_type, message.message_id, message.correlation_id, message.reply_to]
     for name in sorted(name for name in headers if name.startswith(HEADER_PREFIX) and name != SIGNATURE):
         parts += [name, _canonical_json(headers[name])]
-    return b"".join([*map(_length_prefixed, parts), body])
+    return b"".join([*map(_length_prefixed, parts), message.body])
 
 
 def _length_prefixed(part: str | None) -> bytes:

@@ -8,7 +8,7 @@ import base64
 import hashlib
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -82,23 +82,13 @@ def definitions(
 
     Queue arguments cannot be changed later, so the definitions use policies wherever RabbitMQ allows them.
     """
-    granted = [
-        (role, permissions)
-        for role, permissions in role_permissions(settings, work, intake).items()
-        if role in passwords
-    ]
+    roles = role_permissions(settings, work, intake)
+    granted = [role for role in roles if role in passwords]
     all_queues, dead = [*work, intake], settings.dead_queue
     return {
         "vhosts": [{"name": vhost}],
-        "users": [_user(role, passwords[role]) for role, _ in granted],
-        "permissions": [
-            {
-                "user": USER.format(role=role),
-                "vhost": vhost,
-                **{n: getattr(permissions, n) for n in Permissions.__slots__},
-            }
-            for role, permissions in granted
-        ],
+        "users": [_user(role, passwords[role]) for role in granted],
+        "permissions": [{"user": USER.format(role=role), "vhost": vhost, **asdict(roles[role])} for role in granted],
         "policies": [
             _as_policy(settings, vhost, "orderwright-work", all_queues, dead=False),
             _as_policy(settings, vhost, "orderwright-dead", [dead], dead=True),

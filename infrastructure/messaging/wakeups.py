@@ -4,11 +4,11 @@ A wake-up message tells workers to check specific orders for jobs that are ready
 """
 
 from collections.abc import Iterable, Iterator
-from itertools import islice
 from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.messaging import INTAKE_QUEUE, Outbound, Publisher, WakeUpBatch
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
@@ -105,6 +105,4 @@ def _first_error(invalid: ValidationError) -> str:
 
 def split_into_batches(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
     """Split the orders of one step into batches of at most `size`."""
-    rest = iter(orders)
-    while chunk := tuple(islice(rest, size)):
-        yield WakeUpBatch(step=step, orders=chunk)
+    return (WakeUpBatch(step=step, orders=tuple(chunk)) for chunk in batches(orders, size))

@@ -73,14 +73,12 @@ class PostgresBreakers:
             )
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        with self._database.connection() as connection:
-            row = connection.execute(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s}).fetchone()
-        return float(row[0]) / slot_s if row else 0.0
+        rows = self._database.rows(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s})
+        return float(rows[0][0]) / slot_s if rows else 0.0
 
     def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
-        with self._database.connection() as connection:
-            row = connection.execute(_SQL["waiting"], {**filter_arguments(steps), "limit": limit}).fetchone()
-        return int(row[0]) if row else 0
+        rows = self._database.rows(_SQL["waiting"], {**filter_arguments(steps), "limit": limit})
+        return int(rows[0][0]) if rows else 0
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
         rows = self._database.rows(_SQL["transitions"], {"dependency": dependency, "limit": limit})

@@ -81,7 +81,8 @@ class PostgresDeadLetters:
             **_encrypt_message(key, message.body[: port.BODY_LIMIT], message.headers),
         }
         with self._connection() as connection:
-            return int(_fetch_one(connection, "add", arguments)[0])
+            [(added,)] = connection.execute(_SQL["add"], arguments)
+        return int(added)
 
     def page(
         self, criteria: port.Filter, *, after: int = 0, limit: int = 100, newest: bool = False
@@ -209,16 +210,14 @@ class PostgresDeadLetterTransaction:
             "reason": reason,
             **_encrypt_message(key, body, original.headers),
         }
-        return int(_fetch_one(self._connection, "copy", arguments)[0])
+        [(added,)] = self._connection.execute(_SQL["copy"], arguments)
+        return int(added)
 
 
 def _message_key(key_store: EnvelopeKeyStore | None, origin: str, message_id: str, sha256: str) -> PersonKey | None:
     """Return the message's encryption key. A redelivered message gets the same key."""
-    return (
-        key_store.get_or_create_keys([CustomerIdentity(message=f"{origin} {message_id} {sha256}")])[0]
-        if key_store
-        else None
-    )
+    identity = CustomerIdentity(message=f"{origin} {message_id} {sha256}")
+    return key_store.get_or_create_keys([identity])[0] if key_store else None
 
 
 def _encrypt_message(key: PersonKey | None, body: bytes, headers: Mapping[str, object]) -> dict[str, Any]:
@@ -236,12 +235,6 @@ def _note_columns(notes: Sequence[port.Resolution]) -> dict[str, list[Any]]:
         for note in notes
     ]
     return {"noted_owners": [owner for owner, _ in pairs], "reasons": [text for _, text in pairs]}
-
-
-def _fetch_one(connection: Connection, name: str, arguments: Mapping[str, Any]) -> tuple[Any, ...]:
-    row = connection.execute(_SQL[name], arguments).fetchone()
-    assert row is not None  # noqa: S101 - each of these statements returns a row
-    return row
 
 
 def _fragment(name: str) -> SQL:

@@ -6,7 +6,6 @@ PostgreSQL. Transactions of the previous owner then fail, because their token is
 
 from datetime import timedelta
 from enum import Enum, auto
-from typing import Any
 
 from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
@@ -49,16 +48,16 @@ class FencingTokens:
 
     def token_upper_bound(self) -> int:
         """Return an upper bound on all fencing tokens ever issued. This consumes a token."""
-        return int(self._value("greatest", {}))
+        return self._value("greatest")
 
     def highest_external_token(self) -> int:
         """Return the highest token issued by an external lease store, or 0. Read-only."""
-        return int(self._value("highest", {}))
+        return self._value("highest")
 
-    def _value(self, name: str, arguments: dict[str, Any]) -> Any:  # noqa: ANN401 - depends on the column
+    def _value(self, name: str) -> int:
         with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
-            [(value,)] = connection.execute(_SQL[name], arguments).fetchall()
-        return value
+            [(value,)] = connection.execute(_SQL[name], {}).fetchall()
+        return int(value)
 
 
 def guard(connection: Connection, grant: Grant, time: timedelta) -> None:

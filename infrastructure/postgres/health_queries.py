@@ -47,7 +47,7 @@ class HealthQueries:
 
     def blocker(self) -> tuple[int, str] | None:
         """Return the PID and application name of a session that blocks others."""
-        return next(iter(self._rows("blocker", {})), None)
+        return next(iter(self._rows("blocker")), None)
 
     def holder(self, holder: int) -> str:
         """Return a lease owner's process name, or an empty string if it is gone."""
@@ -55,11 +55,11 @@ class HealthQueries:
 
     def processes(self) -> list[str]:
         """Return the names of the running processes."""
-        return [name for (name,) in self._rows("processes", {})]
+        return [name for (name,) in self._rows("processes")]
 
     def saturated_services(self) -> list[port.SaturatedService]:
         """Return the external services that running workers report as being at their concurrency limit."""
-        return [port.SaturatedService(*row) for row in self._rows("saturated_services", {})]
+        return [port.SaturatedService(*row) for row in self._rows("saturated_services")]
 
     def events(self) -> tuple[int, int]:
         """Return the event count and the last position."""
@@ -72,11 +72,11 @@ class HealthQueries:
 
     def broken_streams(self) -> list[str]:
         """Return up to five streams with gaps in their versions. Scans all events."""
-        return [stream for (stream,) in self._rows("broken_streams", {})]
+        return [stream for (stream,) in self._rows("broken_streams")]
 
     def shared_tracking(self) -> dict[str, list[str]]:
         """Return up to five tracking numbers shared by several parcels, with the parcel IDs. Scans all events."""
-        return dict(self._rows("shared_tracking", {}))
+        return dict(self._rows("shared_tracking"))
 
     def has_plain_text(self) -> bool:
         """Return whether orders or dead letters from an earlier release contain unencrypted personal data."""
@@ -88,7 +88,7 @@ class HealthQueries:
 
     def pgmq(self) -> str:
         """Return the PGMQ version recorded by the migrations."""
-        row = self._rows("pgmq", {})
+        row = self._rows("pgmq")
         return str(row[0][0]) if row else "missing"
 
     def older_processes(self) -> list[str]:
@@ -105,9 +105,8 @@ class HealthQueries:
 
     def orders_without_jobs(self, limit: int) -> list[str]:
         """Return open orders with no job, hold or open dead letter. Recheck them, since orders advance concurrently."""
-        return [
-            order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": list(OPEN_STAGES), "limit": limit})
-        ]
+        rows = self._rows("orders_without_jobs", {"stages": list(OPEN_STAGES), "limit": limit})
+        return [order_id for (order_id,) in rows]
 
     def orders_with_custom_steps(self, after: str, limit: int) -> list[str]:
         """Return the IDs above `after` of the open orders that have custom steps, as far as the projector has read."""
@@ -125,14 +124,12 @@ class HealthQueries:
 
     def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[port.OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
-        return [
-            port.OpenAuthorization(*row)
-            for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})
-        ]
+        rows = self._rows("open_authorizations", {"limit": limit, "newest": newest})
+        return [port.OpenAuthorization(*row) for row in rows]
 
     def overprivileged_roles(self) -> dict[str, list[str]]:
         """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
-        return dict(self._rows("overprivileged_roles", {}))
+        return dict(self._rows("overprivileged_roles"))
 
     def unexpected_grantees(self) -> list[str]:
         """Return the roles whose privileges on Orderwright's tables do not come from `migrate grants`."""
@@ -140,12 +137,12 @@ class HealthQueries:
         return [name for (name,) in self._rows("unexpected_grantees", arguments)]
 
     def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
-        return self._rows(name, arguments or {})[0]
+        return self._rows(name, arguments)[0]
 
-    def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
+    def _rows(self, name: str, arguments: dict[str, Any] | None = None) -> list[tuple[Any, ...]]:
         with (
             translate_errors(),
             connect(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
             with_timeout(connection, DEADLINE_S),
         ):
-            return connection.execute(_SQL[name], arguments).fetchall()
+            return connection.execute(_SQL[name], arguments or {}).fetchall()

@@ -13,8 +13,7 @@ class PostgresIdempotencyKeys:
         self._database = database
 
     def contains(self, key: bytes) -> bool:
-        with self._database.connection() as connection:
-            return connection.execute(_SQL["contains"], {"key": key}).fetchone() is not None
+        return bool(self._database.rows(_SQL["contains"], {"key": key}))
 
     def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
         with self._database.connection() as connection:

@@ -228,22 +228,16 @@ def _apply(connection: Connection, migration: Migration) -> None:
     started = time.monotonic()
     if not migration.in_transaction:
         connection.execute(migration.sql.encode())
-        _record_migration(connection, migration, started)
+        _record(connection, migration.version, migration.name, migration.checksum, started)
         return
     reach("before_migration")
     with connection.transaction():
         connection.execute(sql.SQL("SET LOCAL lock_timeout = {}").format(LOCK_TIMEOUT))
         connection.execute(migration.sql.encode())
-        _record_migration(connection, migration, started)
+        _record(connection, migration.version, migration.name, migration.checksum, started)
         reach("before_migration_commit")
 
 
-def _record_migration(connection: Connection, migration: Migration, started: float) -> None:
-    _record(connection, version=migration.version, name=migration.name, checksum=migration.checksum, started=started)
-
-
-def _record(connection: Connection, *, version: int, name: str, checksum: str, started: float) -> None:
-    duration_s = time.monotonic() - started
-    connection.execute(
-        RECORD_MIGRATION, {"version": version, "name": name, "checksum": checksum, "duration_s": duration_s}
-    )
+def _record(connection: Connection, version: int, name: str, checksum: str, started: float) -> None:
+    arguments = {"version": version, "name": name, "checksum": checksum, "duration_s": time.monotonic() - started}
+    connection.execute(RECORD_MIGRATION, arguments)

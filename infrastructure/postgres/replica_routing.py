@@ -40,15 +40,19 @@ class ReplicaRouter:
     def query(self, query: Callable[["ReadModelQueries"], T], *, models: Sequence[str], at_least: int = 0) -> T:
         """Run `query` on the replica once `models` have reached position `at_least`, falling back to the primary.
 
-        Raises `replica.Behind` if they do not reach it in time on the primary either.
+        Raises `replica.NotCaughtUp` if they do not reach it in time on the primary either.
         """
+        wait_s = self._settings.replica_wait_s
         if self.replica is not None:
             try:
-                return self._query_replica(self.replica, query, models, at_least)
+                lag_s = self._settings.replica_lag_s
+                replica.require(self.replica, lag_s=lag_s, models=models, at_least=at_least, wait_s=wait_s)
+                return query(self.queries(self.replica))
             except StoreUnavailable as error:
-                self._warn_once(str(error))
+                if not self._warned:
+                    log.warning("querying the primary instead of the replica", why=str(error))
+                self._warned = True
         if at_least:
-            wait_s = self._settings.replica_wait_s
             replica.await_position(self._primary, models=models, at_least=at_least, wait_s=wait_s)
         return query(self.on_primary())
 
@@ -71,15 +75,3 @@ class ReplicaRouter:
                 self._exit_stack.callback(database.close)
                 self._queries[dsn] = ReadModelQueries(database, self._supplied)
         return self._queries[dsn]
-
-    def _query_replica(
-        self, dsn: str, query: Callable[["ReadModelQueries"], T], models: Sequence[str], at_least: int
-    ) -> T:
-        wait_s, lag_s = self._settings.replica_wait_s, self._settings.replica_lag_s
-        replica.require(dsn, lag_s=lag_s, models=models, at_least=at_least, wait_s=wait_s)
-        return query(self.queries(dsn))
-
-    def _warn_once(self, reason: str) -> None:
-        if not self._warned:
-            log.warning("querying the primary instead of the replica", why=reason)
-        self._warned = True

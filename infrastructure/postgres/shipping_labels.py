@@ -37,9 +37,8 @@ class PostgresLabelFiles:
         }
 
     def get(self, key: str) -> EncryptedLabel | None:
-        with self._database.connection() as connection:
-            row = connection.execute(_GET_FILE, [key], prepare=False).fetchone()
-        return EncryptedLabel(*row) if row else None
+        rows = self._database.rows(_GET_FILE, [key], prepare=False)
+        return EncryptedLabel(*rows[0]) if rows else None
 
 
 class PostgresCarrierShipments:
@@ -65,7 +64,6 @@ class PostgresCarrierShipments:
         return self._value("SELECT key FROM carrier_shipments WHERE shipment_id = %s", shipment_id)
 
     def _value(self, query: str, *parameters: str) -> str | None:
-        with self._database.connection() as connection:
-            # A plan cached while the table was small would scan all of it.
-            row = connection.execute(query, parameters, prepare=False).fetchone()
-        return row[0] if row else None
+        # A plan cached while the table was small would scan all of it.
+        rows = self._database.rows(query, parameters, prepare=False)
+        return rows[0][0] if rows else None

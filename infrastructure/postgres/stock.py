@@ -86,12 +86,8 @@ class PostgresStock:
 
     def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a sorted page of the streams that have a snapshot."""
-        return [
-            stream
-            for (stream,) in self._query_snapshots(
-                "snapshot_streams", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
-            )
-        ]
+        arguments = {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
+        return [stream for (stream,) in self._query_snapshots("snapshot_streams", arguments)]
 
     def _look_up(self, name: str, pairs: Collection[tuple[str, object]]) -> list[tuple[Any, ...]]:
         """Run a query that takes one value for each of several streams."""

@@ -50,10 +50,8 @@ def try_lock(connection: Connection, model: str, checkpoint_names: Sequence[str]
     """Try to lock checkpoints until commit, and return the names of those acquired."""
     if list(checkpoint_names) == [model]:
         return [model] if connection.execute(_SQL["take"], {"name": model}).fetchone() == (True,) else []
-    return [
-        name
-        for (name,) in connection.execute(_SQL["take_partitions"], {"model": model, "names": list(checkpoint_names)})
-    ]
+    rows = connection.execute(_SQL["take_partitions"], {"model": model, "names": list(checkpoint_names)})
+    return [name for (name,) in rows]
 
 
 def read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:

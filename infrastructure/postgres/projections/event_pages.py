@@ -86,21 +86,16 @@ class EventPageReader:
 
     def _decode_rows(self, rows: Iterable[tuple[Any, ...]]) -> tuple[list[EventEnvelope], int, int]:
         count = position = 0
-        envelopes, streams, categories, kinds, decode = (
-            list[EventEnvelope](),
-            StreamNameCache(),
-            self._categories,
-            codec.KINDS,
-            codec.decode,
-        )
+        envelopes = list[EventEnvelope]()
+        streams = StreamNameCache()
         for position, stream, version, name, schema, data, at, actor in rows:
             count += 1
             category, subject, part = streams[stream]
-            if category in categories:
+            if category in self._categories:
                 event: object = None
-                if data is not None or (kind := kinds.get((name, schema))) is None:
+                if data is not None or (kind := codec.KINDS.get((name, schema))) is None:
                     try:
-                        event = decode(name, schema, data or "")
+                        event = codec.decode(name, schema, data or "")
                     except Poison as error:
                         event = Undecodable(str(error))
                     kind = type(event)

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from msgspec import to_builtins
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
 from orderwright.application.projections.order_problems import ROUTINE_BY_CONTENT, dated_items, is_routine
@@ -41,9 +42,8 @@ class Attention(Projection):
         watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": changed})}
         if new := {event.subject for event in events if not is_routine(event)} - watched:
             store.insert(self.watched, [(order_id,) for order_id in new])
-        order_ids = sorted(watched | new)
-        for start in range(0, len(order_ids), _ORDERS_PER_READ):
-            self._refresh(store, order_ids[start : start + _ORDERS_PER_READ], up_to=events[-1].position)
+        for order_ids in batches(sorted(watched | new), _ORDERS_PER_READ):
+            self._refresh(store, order_ids, up_to=events[-1].position)
 
     def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
         arguments = {"orders": order_ids, "up_to": up_to}

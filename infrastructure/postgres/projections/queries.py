@@ -4,8 +4,7 @@ Queries for lists return a limited number of rows at a time and use keyset pagin
 """
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime
 from typing import Any
 
@@ -19,7 +18,7 @@ from orderwright.domain.process.core.actions import Action
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream
-from orderwright.infrastructure.postgres.database import Connection, Database
+from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.projections.order_list import count_backordered, period_totals, statements
 from orderwright.infrastructure.postgres.queries import load
 
@@ -41,7 +40,7 @@ class ReadModelQueries:
     ) -> list[query_interface.ListedOrder]:
         """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
         rows: Sequence[Any] = ()
-        with self._connection() as connection:
+        with self._database.connection() as connection:
             for statement, arguments in statements(connection, criteria, limit=limit, before=before, stalled=stalled):
                 # Not prepared: the planner needs the parameter values to use its statistics.
                 rows = connection.execute(
@@ -60,7 +59,7 @@ class ReadModelQueries:
         `number` is the numeric part of an order ID. The `tracking` numbers have only uppercase letters and digits.
         """
         arguments = {"number": number, "tracking": list(tracking), "limit": limit}
-        with self._connection() as connection:
+        with self._database.connection() as connection:
             rows = connection.execute(_SEARCH, arguments, prepare=False)
             return [(parse_stream(stream)[1], matched) for stream, matched in rows]
 
@@ -71,13 +70,13 @@ class ReadModelQueries:
 
     def period_totals(self, start: datetime, end: datetime) -> list[query_interface.PeriodTotal]:
         """Return the totals of the orders placed in a period, starting with the currency that has most orders."""
-        with self._connection() as connection:
+        with self._database.connection() as connection:
             rows = connection.execute(*period_totals(connection, start, end), prepare=False)
             return [query_interface.PeriodTotal(*row) for row in rows]
 
     def count_backordered(self) -> int:
         """Return the number of orders that have backordered units."""
-        with self._connection() as connection:
+        with self._database.connection() as connection:
             [(count,)] = connection.execute(*count_backordered(), prepare=False)
             return int(count)
 
@@ -102,9 +101,8 @@ class ReadModelQueries:
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""
-        for row in self._rows("summaries", {"orders": [order_id]}):
-            return OrderSummary(*row)
-        return None
+        rows = self._rows("summaries", {"orders": [order_id]})
+        return OrderSummary(*rows[0]) if rows else None
 
     def stock(
         self,
@@ -140,7 +138,7 @@ class ReadModelQueries:
         """Return incoming deliveries. `after` is the last (warehouse, SKU, delivery) of the previous page."""
         cursor = dict(zip(("after_warehouse", "after_sku", "after_delivery"), after or ("", "", ""), strict=True))
         arguments = {"sku": sku, "skus": skus, "warehouse": warehouse, "delivery": delivery, "limit": limit, **cursor}
-        with self._connection() as connection:  # not prepared, because the filters determine the best index
+        with self._database.connection() as connection:  # not prepared, because the filters determine the best index
             rows = connection.execute(_SQL["deliveries"], arguments, binary=True, prepare=False)
             return [query_interface.DeliveryRow(*row) for row in rows]
 
@@ -215,18 +213,14 @@ class ReadModelQueries:
 
     def _attention_rows(self, name: str, **arguments: object) -> Sequence[Any]:
         statement = _ATTENTION[name].format(**_ATTENTION)
-        with self._connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
 
     def _product_rows(self, name: str, **arguments: object) -> list[Any]:
-        with self._connection() as connection:  # not prepared, because a cached plan becomes slow as the tables grow
+        with (
+            self._database.connection() as connection
+        ):  # not prepared, because a cached plan becomes slow as the tables grow
             return connection.execute(_PRODUCTS[name], arguments, prepare=False).fetchall()
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
-        with self._connection() as connection:
-            return connection.execute(_SQL[name], arguments, binary=True).fetchall()
-
-    @contextmanager
-    def _connection(self) -> Iterator[Connection]:
-        with self._database.connection() as connection:
-            yield connection
+        return self._database.rows(_SQL[name], arguments, binary=True)

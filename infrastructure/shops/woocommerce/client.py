@@ -73,7 +73,7 @@ class Client:
         self._base = f"{settings.url.rstrip('/')}/wp-json/wc/v3"
         self._headers: dict[str, str] = {}
         self._pool = self._new_pool()
-        context.exit_stack.callback(self._close)
+        context.exit_stack.callback(lambda: self._pool.close())  # noqa: PLW0108 - new credentials replace the pool
 
     def get(self, path: str, **query: object) -> Resource:
         return _resource(self.request(path, query)[0])
@@ -164,7 +164,7 @@ class Client:
             return {"consumer_key": key, "consumer_secret": secret}
         headers = {"authorization": f"Basic {b64encode(f'{key}:{secret}'.encode()).decode()}"}
         if headers != self._headers:
-            self._close()
+            self._pool.close()
             self._headers = headers
             self._pool = self._new_pool()
         return {}
@@ -174,9 +174,6 @@ class Client:
         return ConnectionPool(
             self._base, threads=1, deadline_s=self._settings.timeout_s, headers=self._headers, until_close=True
         )
-
-    def _close(self) -> None:
-        self._pool.close()
 
 
 def decode(response: HttpResponse) -> object:
