@@ -12,6 +12,7 @@ from jinja2.runtime import Context
 
 from orderwright.application.attention.queries import AttentionItem
 from orderwright.application.queries.display_formatting import describe_service
+from orderwright.domain.errors import Transient
 from orderwright.domain.process.core.actions import ActionName
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.web.dashboard.formatting import protect, readable
@@ -52,7 +53,11 @@ def product_names(context: RequestContext, sentences: Iterable[str]) -> dict[str
 def protect_user_texts(context: RequestContext, path: Iterable[object], sentence: str) -> str:
     """Keep `readable` from changing the known SKUs in a sentence, and what the user entered in the form or the URL."""
     entered = [text for name, text in context.request.values.items() if name != "summary"]  # a review writes that field
-    return protect(sentence, lambda: [*entered, *map(str, path), *product_names(context, [sentence])])
+    entered += map(str, path)
+    try:
+        return protect(sentence, lambda: [*entered, *product_names(context, [sentence])])
+    except Transient:  # the sentence reports a result or an error, which an outage must not hide
+        return protect(sentence, lambda: entered)
 
 
 def in_shop_words(zone: tzinfo, sentence: str, names: Mapping[str, str]) -> str:

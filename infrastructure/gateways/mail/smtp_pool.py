@@ -33,7 +33,7 @@ class SmtpPool:
     def send(self, message: Message) -> Refused | None:
         """Send a message. Return None if the server accepts it, or `Refused` on a permanent rejection.
 
-        Raises `Unavailable`, `OutcomeUnknown` or an error listed in `smtp_replies`.
+        Raises `Unavailable`, `OutcomeUnknown` or an error from `raise_for_reply`.
         """
         with watchdog.limit(None, self._deadline_s) as limit:
             if not self._slots.acquire(timeout=limit.remaining_s):

@@ -3,14 +3,16 @@
 import ast
 import re
 from datetime import UTC
+from unittest.mock import Mock
 
 import pytest
 
 from orderwright.application.attention.queries import AttentionItem
+from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.actions import Action, ActionName
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
-from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words
+from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, protect_user_texts
 from tests.kit.paths import ROOT
 
 MACHINERY = re.compile(r"`|orderwright |--[a-z]|\w_\w|\(s\)|dead letter|\bworker|connector|gateway")
@@ -103,3 +105,11 @@ def test_a_system_fault_is_shown_without_its_diagnosis(kind, action, shown):
         AttentionItem(kind=kind, key="warehouse:north", actions=(Action(action),), since=None, **diagnosis)
     )
     assert (item.problem, "administrator" in item.action) == (shown, True)
+
+
+def test_an_outage_does_not_hide_the_result_of_a_command():
+    context = Mock()
+    context.request.values = {"note": "EUR 2.00"}
+    context.services.runtime.queries.products.known.side_effect = StoreUnavailable("the database is down")
+    sentence = protect_user_texts(context, [], "Refunded EUR 5.00 for 1 x CUP: EUR 2.00")
+    assert sentence == "Refunded EUR 5.00 for 1 x CUP: EUR\N{NO-BREAK SPACE}2.00"
