@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
-from functools import cached_property, lru_cache, partial
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.concurrency.once import once
@@ -61,7 +61,8 @@ class Queries:
         self._dead_letters = dead_letters
         self._stall = TtlCache(STALL_TTL_S, self._find_stall)
 
-    @cached_property
+    @property
+    @once
     def attention(self) -> "AttentionQuery":
         from orderwright.application.attention.queries import AttentionQuery
 
@@ -81,7 +82,8 @@ class Queries:
 
         return OverdueDeliveries(self.now(), self._settings.zone)
 
-    @cached_property
+    @property
+    @once
     def order_detail(self) -> "OrderDetailQuery":
         from orderwright.application.orders.order_detail import OrderDetailQuery
 
@@ -104,7 +106,8 @@ class Queries:
         rules = promise_rules(self._settings, knows_warehouses=knows_warehouses)
         return PromiseQuery(models=self._storage.read_models(), rules=rules, now=self.now)
 
-    @cached_property
+    @property
+    @once
     def orders(self) -> "OrderListQuery":
         from orderwright.application.orders.order_list import OrderListQuery
 
@@ -115,19 +118,22 @@ class Queries:
             stall=self._stall,
         )
 
-    @cached_property
+    @property
+    @once
     def stock(self) -> "StockQuery":
         from orderwright.application.stock.queries import StockQuery
 
         return StockQuery(models=self._storage.read_models())
 
-    @cached_property
+    @property
+    @once
     def products(self) -> "ProductQuery":
         from orderwright.application.stock.products import ProductQuery
 
         return ProductQuery.of(self._settings, self.stock, self._storage.store().bundles)
 
-    @cached_property
+    @property
+    @once
     def pick_list(self) -> "PickListQuery":
         from orderwright.application.shipping.pick_list import PickListQuery
 
@@ -138,7 +144,8 @@ class Queries:
             products=self.products,
         )
 
-    @cached_property
+    @property
+    @once
     def pick_list_pages(self) -> "PickListPages":
         from orderwright.application.shipping.pick_list_pages import PickListPages
 
@@ -150,13 +157,15 @@ class Queries:
         models = self._storage.read_models()
         return shop_day(models, self.pick_list_pages, self.now(), self._settings.zone, self._shop_history)
 
-    @cached_property
+    @property
+    @once
     def _shop_history(self) -> "Callable[[datetime], History]":
         from orderwright.application.reports.shop_day import history
 
         return lru_cache(maxsize=1)(partial(history, self._storage.read_models(), self._settings.zone))
 
-    @cached_property
+    @property
+    @once
     def returns(self) -> "ReturnsQuery":
         from orderwright.application.returns.queries import ReturnsQuery
 
@@ -174,13 +183,15 @@ class Queries:
     def label_documents(self) -> "LabelDocuments":
         return self._storage.label_documents()
 
-    @cached_property
+    @property
+    @once
     def jobs(self) -> "JobQuery":
         from orderwright.application.queries.jobs import JobQuery
 
         return JobQuery(store=self._storage.store(), diagnosis=self._storage.diagnosis(), policy=policy(self._settings))
 
-    @cached_property
+    @property
+    @once
     def pipeline(self) -> "PipelineQuery":
         from orderwright.application.doctor.pipeline_overview import PipelineQuery
 
@@ -205,7 +216,8 @@ class Queries:
         breakers = self._breakers.control().view(f"shop:{shop.name}" for shop in health)
         return statuses(self._settings.shops, health, breakers, self.now())
 
-    @cached_property
+    @property
+    @once
     def audit_log(self) -> "AuditLogQuery":
         from orderwright.application.queries.audit_log import AuditLogQuery
 
@@ -219,13 +231,15 @@ class Queries:
             ),
         )
 
-    @cached_property
+    @property
+    @once
     def dead_letter(self) -> "DeadLetterQuery":
         from orderwright.application.dead_letters.dead_letter_detail import DeadLetterQuery
 
         return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.display_key_store)
 
-    @cached_property
+    @property
+    @once
     def reconciliation(self) -> "ReconciliationQuery":
         from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 
