@@ -9,6 +9,7 @@ contacting the server. After any error, you can submit the same order again with
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
+from types import TracebackType
 from typing import Self
 
 from orderwright.application.intake.accept import Outcome, Refused
@@ -103,7 +104,9 @@ class OrderProducer:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
         self.close()
 
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:
