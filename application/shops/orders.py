@@ -234,9 +234,8 @@ class ShopOrders:
         """Accept the orders in one commit, held if there is an `incident`. Link one that another source just stored."""
         if self._intake is None:
             for row, order, submission in new:
-                detail = "; ".join(
-                    [_describe(order, submission), *conversion.conversion_warnings(order, self._options)]
-                )
+                warnings = conversion.conversion_warnings(order, self._options)
+                detail = "; ".join([_describe(order, submission), *warnings])
                 yield replace(self._not_imported(row, order), action="import", detail=detail)
             return
         self._importing = {

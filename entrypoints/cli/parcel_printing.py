@@ -32,6 +32,7 @@ Parcels = Annotated[
 Warehouse = Annotated[
     str | None, typer.Option(help="print documents only for the parcels that are waiting to ship from this warehouse")
 ]
+File = Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -39,9 +40,7 @@ class PrintOptions:
     orders: Orders = None
     parcel: Parcels = None
     warehouse: Warehouse = None
-    file: Annotated[Path | None, typer.Option(help="the file to write, or - for standard output", dir_okay=False)] = (
-        None
-    )
+    file: File = None
 
 
 @command(app, "labels")

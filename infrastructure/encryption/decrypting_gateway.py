@@ -20,9 +20,24 @@ from orderwright.application.concurrency.greenlets import run_blocking
 from orderwright.application.customer_page.links import CustomerLinks, redact_tokens
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.shipping_labels import EncryptedLabel, LabelFiles, LabelWithFiles, form_key
-from orderwright.domain import outside
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, StoreUnavailable, Transient
-from orderwright.domain.outside import Answer, LabelBought, NotifyCustomer, Request
+from orderwright.domain.outside import (
+    Answer,
+    AssessRisk,
+    AuthorizePayment,
+    BuyLabel,
+    CallCustomStep,
+    CustomStepResult,
+    FindLostCalls,
+    LabelBought,
+    LostCall,
+    LostCalls,
+    NotifyCustomer,
+    PickParcel,
+    Refused,
+    Request,
+    StepSubject,
+)
 from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed, parse_stored_token
 from orderwright.domain.shipping import LabelDocument
 from orderwright.domain.streams import order_of_key
@@ -31,7 +46,7 @@ from orderwright.infrastructure.encryption.person_key import PersonKey
 
 MAX_DEFERRED_BYTES = 128 * 1024
 """The largest size of a label's files that waits in memory for the worker's commit. Larger ones are stored at once."""
-_PERSONAL_REQUESTS = (outside.AssessRisk, outside.BuyLabel, outside.PickParcel, NotifyCustomer, outside.CallCustomStep)
+_PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer, CallCustomStep)
 
 
 class Gateway(Protocol):
@@ -72,16 +87,12 @@ class DecryptingGateway:
         request = self._decrypt_tokens(request)
         if not isinstance(request, _PERSONAL_REQUESTS):
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
-            if (
-                isinstance(request, outside.FindLostCalls)
-                and isinstance(response, outside.LostCalls)
-                and response.calls
-            ):
+            if isinstance(request, FindLostCalls) and isinstance(response, LostCalls) and response.calls:
                 return replace(response, calls=self._storable_calls(response.calls, request.person))
             return response
         encrypted = _encrypted_person(request)
         person = self._decrypt(encrypted)
-        if isinstance(request, outside.CallCustomStep):
+        if isinstance(request, CallCustomStep):
             request = replace(request, subject=self._decrypt_results(request.subject))
         if person is None:
             return self._call_after_erasure(request, before_acting)
@@ -107,26 +118,26 @@ class DecryptingGateway:
         return replace(request, label=label, facts=(*request.facts, *link))
 
     def _call_after_erasure(self, request: Request, before_acting: Callable[[], object]) -> Answer:
-        if isinstance(request, outside.CallCustomStep) and request.undo:
+        if isinstance(request, CallCustomStep) and request.undo:
             return self._gateway.call(request, inquire_first=False, before_acting=before_acting)
         if isinstance(request, NotifyCustomer):
-            return outside.Refused(code="no_address")
+            return Refused(code="no_address")
         raise Poison("the personal data of this order was erased")
 
     def _without_personal_data(self, response: Answer, key: str, owner: str, person: Person) -> Answer:
-        if isinstance(response, outside.CustomStepResult):
+        if isinstance(response, CustomStepResult):
             return replace(response, data=self._encrypt_data(owner, str(response.data)))
         if isinstance(response, LabelBought):
             return self._encrypt_label(response, key, owner, person, may_defer=False)
         return response
 
     def _decrypt_tokens(self, request: Request) -> Request:
-        if isinstance(request, outside.AuthorizePayment):
+        if isinstance(request, AuthorizePayment):
             token = self._decrypt_token(request.token)
             if token is None:
                 raise Poison("the payment token of this order was erased")
             return replace(request, token=token)
-        if isinstance(request, outside.FindLostCalls):  # the search for an erased order relies on its idempotency keys
+        if isinstance(request, FindLostCalls):  # the search for an erased order relies on its idempotency keys
             tokens = tuple(self._decrypt_token(token) or "" for token in request.tokens)
             return replace(request, tokens=tokens, edit_token=self._decrypt_token(request.edit_token) or "")
         return request
@@ -136,7 +147,7 @@ class DecryptingGateway:
             data = self._key_store.decrypt(parse_stored_token(token))
         return None if data is None else data.decode()
 
-    def _decrypt_results(self, subject: outside.StepSubject) -> outside.StepSubject:
+    def _decrypt_results(self, subject: StepSubject) -> StepSubject:
         """Decrypt the data of earlier custom steps. That of an erased customer is omitted."""
         with _key_store_errors():
             data = {
@@ -150,11 +161,11 @@ class DecryptingGateway:
         with _key_store_errors():
             return self._key_store.encrypt_note(owner, data)
 
-    def _storable_calls(self, calls: Iterable[outside.LostCall], encrypted: Sealed) -> tuple[outside.LostCall, ...]:
+    def _storable_calls(self, calls: Iterable[LostCall], encrypted: Sealed) -> tuple[LostCall, ...]:
         """Treat each lost call's result like a response. An erased customer's label files are dropped."""
         person = run_blocking(lambda: self._decrypt(encrypted))
 
-        def storable(call: outside.LostCall) -> Answer:
+        def storable(call: LostCall) -> Answer:
             if person:
                 return self._without_personal_data(call.answer, call.key, encrypted.owner, person)
             if isinstance(call.answer, LabelBought):
@@ -230,14 +241,12 @@ def _send_linked_email(send: Callable[[Request], Answer], request: NotifyCustome
 
 
 def _key_owner(request: Request) -> str:
-    if isinstance(request, outside.AuthorizePayment):
+    if isinstance(request, AuthorizePayment):
         return parse_stored_token(request.token).owner
     return _encrypted_person(request).owner if isinstance(request, _PERSONAL_REQUESTS) else ""
 
 
-def _encrypted_person(
-    request: outside.AssessRisk | outside.BuyLabel | outside.PickParcel | NotifyCustomer | outside.CallCustomStep,
-) -> Sealed:
+def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer | CallCustomStep) -> Sealed:
     if not isinstance(request.person, Sealed):
         raise TypeError("the request's personal data must still be encrypted when it reaches the gateway")
     return request.person

@@ -261,9 +261,8 @@ class EtcdLeases:
 
     def _delete(self, key: _OwnedKey) -> bool:
         """Delete an owned key. The timeout is short: the key expires anyway, and shutdown may release many."""
-        result = self._client.transact(
-            [equals(key.key, key.value)], [json_encoding.delete(key.key)], deadline_s=RELEASE_TIMEOUT_S
-        )
+        is_owned = equals(key.key, key.value)
+        result = self._client.transact([is_owned], [json_encoding.delete(key.key)], deadline_s=RELEASE_TIMEOUT_S)
         # If a retry does not find the unexpired key, an earlier attempt must have deleted it.
         return result.succeeded or (result.retried and self._clock() < key.until)
 

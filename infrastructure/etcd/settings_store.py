@@ -116,9 +116,8 @@ class EtcdSettings:
         """Store the version after `current`. Raises `StaleVersion` if another request has changed the settings."""
         newest = self._newest(current)
         at = max(newest.at, current.at)  # the members' clocks may differ
-        value = json.dumps(
-            {"version": version, "document": text, "who": who, "why": why, "at": at.isoformat()}
-        ).encode()
+        fields = {"version": version, "document": text, "who": who, "why": why, "at": at.isoformat()}
+        value = json.dumps(fields).encode()
         by_request = self._key_of_request(request)
         before = next((entry.changed for entry in current.entries), 0)
         result = self._client.transact(

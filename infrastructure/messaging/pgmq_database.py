@@ -54,16 +54,13 @@ class SingleConnectionPool:
         self.is_pooled = False
 
     def open(self) -> None:
-        self._connection = connection = postgres_failover.Primary.connect(
-            dsn_with_defaults(self._settings), autocommit=True
-        )
+        connection = postgres_failover.Primary.connect(dsn_with_defaults(self._settings), autocommit=True)
+        self._connection = connection
         with self.connection():
             postgres_failover.register_connection(connection, self._settings.postgres_dsn)
             durable = "on" if self._settings.durable and not self._consuming else "off"
-            self.is_pooled = (
-                connection.execute(SET_DURABILITY, [durable, postgres_failover.session_pid(connection)]).fetchone()
-                is None
-            )
+            pid = postgres_failover.session_pid(connection)
+            self.is_pooled = connection.execute(SET_DURABILITY, [durable, pid]).fetchone() is None
         if self.is_pooled:
             connection.prepare_threshold = None
 

@@ -217,10 +217,8 @@ class ReadModelQueries:
             return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
 
     def _product_rows(self, name: str, **arguments: object) -> list[Any]:
-        with (
-            self._database.connection() as connection
-        ):  # not prepared, because a cached plan becomes slow as the tables grow
-            return connection.execute(_PRODUCTS[name], arguments, prepare=False).fetchall()
+        # Not prepared, because a cached plan becomes slow as the tables grow.
+        return self._database.rows(_PRODUCTS[name], arguments, prepare=False)
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         return self._database.rows(_SQL[name], arguments, binary=True)

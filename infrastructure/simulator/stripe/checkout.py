@@ -49,12 +49,9 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
         **session["payment_intent_data"],
     )
     session["payment_intent"] = session["payment_intent"] or intents.create(store, behavior, body)["id"]
-    complete(
-        store,
-        intents.confirm(
-            store, behavior, session["payment_intent"], request_bodies.ConfirmIntent(payment_method=method)
-        ),
-    )
+    confirmation = request_bodies.ConfirmIntent(payment_method=method)
+    intent = intents.confirm(store, behavior, session["payment_intent"], confirmation)
+    complete(store, intent)
     return session
 
 

@@ -51,6 +51,7 @@ class RequestHandler:
         try:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)
+            _authenticate(request)
             _check_permission(request, self._behavior)
             return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
         except ApiError as error:
@@ -144,10 +145,13 @@ class RequestHandler:
         return disputes.create(store, charge, action.amount, action.status, action.case_type)
 
 
-def _check_permission(request: Request, behavior: Behavior) -> None:
+def _authenticate(request: Request) -> None:
     if not _KEY.fullmatch(_api_key(request)):
         message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
         raise ApiError(401, "invalid_request_error", message, replayable=False)
+
+
+def _check_permission(request: Request, behavior: Behavior) -> None:
     path = request.path.replace("checkout/", "checkout_").replace("radar/", "").replace("invoice_payments", "invoices")
     resource = path.split("/")[2].removesuffix("s")
     permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
