@@ -44,11 +44,6 @@ def submissions() -> Iterator[dict[str, Any]]:
     return map(_submission, _records("orders.jsonl"))
 
 
-def skus() -> Iterator[str]:
-    """Yield the SKUs of the 77 products."""
-    return (_sku(product["product_id"]) for product in _records("products.jsonl"))
-
-
 def _records(name: str) -> Iterator[Any]:
     with (files("orderwright.entrypoints.demo") / "data" / "northwind" / name).open("rb") as lines:
         yield from map(orjson.loads, lines)

@@ -23,6 +23,9 @@ SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
 EDIT_EVERY = 37
 EDITS = ("edited at the same price", "edited to a lower total", "edited to a higher total")
+EDIT_SKU = "GIFT-BOX"
+"""The product that edits add. No order contains it, because a worker refuses an edit whose stock another order takes."""
+EDIT_STOCK = 1_000
 AFTER_SALES_EVERY = 41
 AFTER_SALES = ("refunded", "returned", "returned", "exchanged", "reshipped")
 
@@ -77,7 +80,8 @@ def settings_file(data_dir: str) -> str:
 
 def first_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
     """Return the initial stock, which is deliberately too small so that later orders are backordered."""
-    return _share_of_demand(orders, FIRST_SHARE)
+    for_edits = {(warehouse, EDIT_SKU): EDIT_STOCK for warehouse in WAREHOUSES}
+    return {**_share_of_demand(orders, FIRST_SHARE), **for_edits}
 
 
 def second_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:

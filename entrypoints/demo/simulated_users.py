@@ -20,7 +20,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.demo import northwind, scenario
+from orderwright.entrypoints.demo import scenario
 
 REVIEW_DELAY = timedelta(seconds=2)
 
@@ -138,12 +138,11 @@ class SimulatedUsers:
 
 def _edit_command(order: Mapping[str, Any], action: str) -> EditOrder:
     line = order["lines"][0]
-    sku = next(other for other in northwind.skus() if other != line["sku"])
     if action == "edited to a higher total":
-        extra = NewLine(sku=sku, quantity=1, amount=1800)
+        extra = NewLine(sku=scenario.EDIT_SKU, quantity=1, amount=1800)
         return EditOrder(order["order_id"], add=[extra], payment=order["payment"]["token"], notify=True)
     amount = line["amount"] // 2 if action == "edited to a lower total" else None
-    return EditOrder(order["order_id"], swap=[Swap(line=1, sku=sku, amount=amount)], notify=True)
+    return EditOrder(order["order_id"], swap=[Swap(line=1, sku=scenario.EDIT_SKU, amount=amount)], notify=True)
 
 
 def _after_sales_commands(order_id: str, action: str) -> list[OrderCommand]:

@@ -53,7 +53,8 @@ def test_names_keep_their_accents() -> None:
 
 
 def test_every_ordered_sku_is_a_product() -> None:
-    skus = set(northwind.skus())
+    products = (files("orderwright.entrypoints.demo") / "data/northwind/products.jsonl").read_bytes().splitlines()
+    skus = {f"NW-{orjson.loads(product)['product_id']}" for product in products}
     ordered = demand(northwind.submissions())
     assert len(skus) == 77
     assert ordered.keys() <= skus
@@ -67,3 +68,11 @@ def test_the_demo_stocks_the_components_of_a_bundle_that_is_ordered() -> None:
         assert demand(orders)[bundle]
         assert bundle not in stocked
         assert stocked >= components.keys()
+
+
+def test_each_warehouse_has_stock_for_all_edits_that_no_order_can_take() -> None:
+    orders = list(northwind.submissions())
+    needed = sum(order["lines"][0]["quantity"] for index, order in enumerate(orders) if scenario.edit_action(index))
+    delivery = scenario.first_delivery(orders)
+    assert scenario.EDIT_SKU not in demand(orders)
+    assert all(delivery[warehouse, scenario.EDIT_SKU] >= needed for warehouse in scenario.WAREHOUSES)
