@@ -260,7 +260,7 @@ class StockTransaction(Transaction, Protocol):
 
 
 class JobQueue(Protocol):
-    """The job queue: jobs that are scheduled, due, running or dead-lettered."""
+    """The job queue: jobs that are scheduled, due, running or dead-lettered. An expired owner claims nothing."""
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         """Claim the due jobs of these orders. The attempt is counted at claim time."""

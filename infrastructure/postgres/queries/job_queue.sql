@@ -1,8 +1,11 @@
 -- The job queue: claims, wake-ups, orphaned jobs and lease owners.
+-- An expired owner claims nothing. After `orderwright recover` expires its lease, a worker does not know the restore
+-- until its next renewal, and its jobs would be requeued during their calls.
 
 -- name: claim
 SELECT c.order_id, c.step, c.part, c.ordinal, c.attempts, c.epoch, c.crashes, c.failing_since, c.dependency, c.at
 FROM claim_runs(%(orders)b::text[], %(steps)b::text[], %(only)s, %(excluded)b::text[], %(holder)s) AS c
+WHERE NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
 
 -- name: claim_due
 -- `ahead` bounds the index scan: it is the furthest in the future that a due job's next wake-up can be.
@@ -12,6 +15,7 @@ WITH due AS (
     WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()
       AND r.crashes < 2 AND r.step = ANY (%(steps)b::text[])
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+      AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
     ORDER BY r.wake_at
     LIMIT %(limit)s
     FOR UPDATE SKIP LOCKED
@@ -87,6 +91,7 @@ WITH due AS (
     FROM step_runs r
     WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() AND r.step = ANY (%(steps)b::text[])
       AND job_is_selected(r.step, r.dependency, %(only)s, %(excluded)b::text[])
+      AND NOT EXISTS (SELECT FROM holders h WHERE h.id = %(holder)s AND h.expires_at <= statement_timestamp())
     ORDER BY r.due_at
     LIMIT 1
     FOR UPDATE SKIP LOCKED

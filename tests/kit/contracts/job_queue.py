@@ -28,11 +28,11 @@ from tests.kit.contracts.store_helpers import (
 from tests.kit.contracts.transactions import in_threads
 
 ALL_STEPS = list(Step)
-LONG_LEASE = timedelta(days=1)
+LONG_LEASE = timedelta(days=7)
 
 
 class WorkerFixtures:
-    """Fixtures for two workers with one-day leases."""
+    """Fixtures for two workers with one-week leases."""
 
     @pytest.fixture
     def holder(self, store: Store) -> LeaseOwner:
@@ -268,25 +268,46 @@ class WorkerLeaseContract(WorkerFixtures):
         assert store.requeue_orphans() == 1
         assert settle(store, Job(run_key(), 1, expired.epoch), "done") == "fenced"
 
-    def test_job_claimed_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
+    def test_job_carried_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
         expired = store.register("slow worker", HOUR)
         advance(2 * HOUR)
         assert store.requeue_orphans() == 0
-        enqueue(store, run_key())
-        claim(store, run_key(), expired)
+        store.append([queue_request(new_jobs=[DesiredJob(run_key())], carried=frozenset({run_key()}))], holder=expired)
         assert store.requeue_orphans() == 1
+
+    def test_expired_owner_claims_nothing(self, store: Store, advance: Advance, other: LeaseOwner) -> None:
+        enqueue(store, run_key("suspect"))
+        for _ in range(2):
+            expired = store.register("slow worker", HOUR)
+            claim(store, run_key("suspect"), expired)
+            advance(2 * HOUR)
+            store.requeue_orphans()
+            advance(HOUR)
+        enqueue(store, run_key())
+        advance(HOUR)
+        before = store.runs()
+
+        assert list(store.claim(["o1"], ALL_STEPS, expired)) == []
+        assert list(store.claim_due(9, ALL_STEPS, expired)) == []
+        assert list(store.claim_oldest(9, ALL_STEPS, expired)) == []
+        assert store.claim_suspect(ALL_STEPS, expired) is None
+
+        assert store.runs() == before
+        assert len(store.claim_due(9, ALL_STEPS, other)) == 1
+        assert store.claim_suspect(ALL_STEPS, other) is not None
 
     def test_worker_wrongly_presumed_dead_releases_its_jobs_without_a_crash_count(
         self, store: Store, advance: Advance, holder: LeaseOwner
     ) -> None:
         frozen = store.register("frozen worker", HOUR)
-        enqueue(store, run_key("o1"), run_key("o2"), run_key("o3"))
+        enqueue(store, run_key("o1"), run_key("o2"))
         runs = [claim(store, run_key(order_id), frozen) for order_id in ("o1", "o2")]
         advance(2 * HOUR)
         assert store.requeue_orphans() == 2
         advance(HOUR)
         assert claim(store, run_key("o2"), holder).crashes == 1
-        late = claim(store, run_key("o3"), frozen)
+        late = Job(run_key("o3"), 1, frozen.epoch)
+        store.append([queue_request(new_jobs=[DesiredJob(late.key)], carried=frozenset({late.key}))], holder=frozen)
         assert store.clear_false_crashes(frozen) == 2
         assert settle(store, late, "done") == "fenced"
         assert settle(store, runs[0], "done") == "fenced"

@@ -63,6 +63,10 @@ class StoreMachine(RuleBasedStateMachine):
         self.model.leases[holder.id] = self.model.now + 3
         return holder
 
+    def _claimable(self, steps: list[Step], worker: int) -> list[Step]:
+        """Return the steps that the worker can claim, which are none if its lease has expired."""
+        return steps if self.model.leases[self.holders[worker].id] > self.model.now else []
+
     def _key(self, order: int, step: Step, part: int) -> JobKey:
         return JobKey(f"{self.prefix}{order}", step, part)
 
@@ -150,13 +154,14 @@ class StoreMachine(RuleBasedStateMachine):
     )
     def claim(self, order: int, steps: list[Step], worker: int) -> None:
         order_id = f"{self.prefix}{order}"
+        due = self.model.due(self._claimable(steps, worker))
         runs = self.store.claim([order_id], steps, self.holders[worker])
-        assert {run.key for run in runs} == {key for key in self.model.due(steps) if key.order_id == order_id}
+        assert {run.key for run in runs} == {key for key in due if key.order_id == order_id}
         self.model.claimed(runs, self.holders[worker])
 
     @rule(steps=st.lists(st.sampled_from(STEPS), min_size=1, unique=True), worker=st.sampled_from([0, 1]))
     def claim_due(self, steps: list[Step], worker: int) -> None:
-        required, allowed = self.model.overdue(steps)
+        required, allowed = self.model.overdue(self._claimable(steps, worker))
         runs = self.store.claim_due(NO_LIMIT, steps, self.holders[worker])
         assert required <= {run.key for run in runs} <= allowed
         self.model.claimed(runs, self.holders[worker])
@@ -164,7 +169,7 @@ class StoreMachine(RuleBasedStateMachine):
     @rule(steps=st.lists(st.sampled_from(STEPS), min_size=1, unique=True), worker=st.sampled_from([0, 1]))
     def claim_suspect(self, steps: list[Step], worker: int) -> None:
         run = self.store.claim_suspect(steps, self.holders[worker])
-        assert (run is None) == (not self.model.suspects(steps))
+        assert (run is None) == (not self.model.suspects(self._claimable(steps, worker)))
         self.model.claimed([run] if run else [], self.holders[worker])
 
     @rule()

@@ -33,21 +33,21 @@ class MemoryJobQueue:
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             rows = [row for order_id in dict.fromkeys(order_ids) for row in self._work.rows(order_id)]
-            return self._work.claim(self._work.due(rows, steps), holder)
+            return self._claim(self._work.due(rows, steps), holder)
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
-            return self._work.claim(self._work.overdue(limit, steps), holder)
+            return self._claim(self._work.overdue(limit, steps), holder)
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
         with self._changes.atomic():
             rows = sorted(self._work.due(self._work.rows(), steps), key=lambda row: row.wake_at)
-            return self._work.claim(rows[:limit], holder)
+            return self._claim(rows[:limit], holder)
 
     def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Job | None:
         with self._changes.atomic():
             rows = sorted(self._work.suspects(steps), key=lambda row: row.due_at)
-            return next(iter(self._work.claim(rows[:1], holder)), None)
+            return next(iter(self._claim(rows[:1], holder)), None)
 
     def has_overdue_suspects(self, steps: Sequence[Step], min_wait: timedelta) -> bool:
         with self._changes.atomic():
@@ -150,6 +150,10 @@ class MemoryJobQueue:
         """Insert missing runs, as `work rebuild` does, and return their number."""
         with self._changes.atomic():
             return sum(self._work.enqueue(want) for want in wants)
+
+    def _claim(self, rows: Sequence[JobRow], holder: LeaseOwner) -> Sequence[Job]:
+        has_expired = holder.id in self._leases and self._leases[holder.id] <= self._clock()
+        return [] if has_expired else self._work.claim(rows, holder)
 
     def _requeue(self, matches: Callable[[JobRow], bool], *, keep_attempt: bool = True) -> int:
         rows = [row for row in self._work.rows() if row.state == "running" and matches(row)]
