@@ -37,7 +37,7 @@ def index(context: RequestContext) -> Page:
     orders: list[list[OrderStep]] = [
         list(steps) for _, steps in islice(groupby(started, attrgetter("order_id")), PAGE_SIZE + 1)
     ]
-    views = read_views(context.services.handler.store, [parse_id(steps[0].order_id) for steps in orders])
+    views = read_views(queries.event_log, [parse_id(steps[0].order_id) for steps in orders])
     data = {
         "failed_steps": failed_steps(*views),
         "name": name,

@@ -94,7 +94,7 @@ def _order_views(context: RequestContext, orders: list[OrderSummary]) -> dict[st
     """Load the order streams of the rows that need prices or the shipping service, which the read model lacks."""
     views = {}
     streams = {order_stream(parse_id(order.order_id)): NO_STREAM for order in orders if _needs_view(order)}
-    events = context.services.handler.store.read(streams) if streams else ()
+    events = context.services.runtime.queries.event_log.read(streams) if streams else ()
     for order_id, rows in groupby(events, key=lambda row: require_order_id(row.stream)):
         views[id_encoding.decode_id(order_id)] = view_of(order_id, list(rows))
     return views
