@@ -10,7 +10,6 @@ Durability matches Orderwright: durable queues and messages, publisher confirms,
 
 import os
 import sys
-from functools import cache
 
 from celery import Celery, Task, chain, signals
 from psycopg_pool import ConnectionPool
@@ -32,16 +31,12 @@ app.conf.update(
     worker_redirect_stdouts=False,
     worker_send_task_events=False,
 )
-
-
-@cache
-def pool() -> ConnectionPool:
-    """Create the pool on first use, so that each forked process has its own."""
-    return ConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=True)
+POOL = ConnectionPool(os.environ["DATABASE_URL"], min_size=1, max_size=16, kwargs={"autocommit": True}, open=False)
 
 
 def store(statement: Statement) -> None:
-    with pool().connection() as connection:
+    POOL.open()  # on first use, so that each forked process has its own connections
+    with POOL.connection() as connection:
         connection.execute(*statement, prepare=True)
 
 
@@ -71,7 +66,7 @@ def submit(number: int) -> None:
 
 
 if __name__ == "__main__":
-    pool().wait()
+    POOL.open(wait=True)
     print_ready()
     submit_all(submit, int(sys.argv[1]), int(sys.argv[2]))
-    pool().close()
+    POOL.close()
