@@ -49,12 +49,12 @@ def _split(text: str) -> tuple[str, list[str]]:
 @lru_cache(maxsize=20_000)
 def _fold(character: str) -> str:
     """Remove case and accents. An apostrophe or dash becomes a hyphen, and other punctuation a space."""
-    if character in _APOSTROPHES or category(character) == "Pd":
+    if character in _APOSTROPHES or category(character) == "Pd":  # a dash
         return "-"
     folded = ""
     for part in normalize("NFKD", character).casefold():
-        if not combining(part) and category(part) != "Cf":
-            folded += part if category(part)[0] in "LMN" else " "
+        if not combining(part) and category(part) != "Cf":  # neither an accent nor an invisible format character
+            folded += part if category(part)[0] in "LMN" else " "  # keeps letters, marks and numbers
     return folded.translate(_LETTERS)
 
 

@@ -244,8 +244,8 @@ class PaymentStates(Struct, frozen=True, kw_only=True):
 class BuyLabel(Struct, frozen=True, kw_only=True):
     """Request to buy a shipping label for a parcel of `units` items.
 
-    `service` is the order's shipping method. `weight_g` includes the packaging. It is 0 if unknown, and `ship_from` and
-    `size_cm` are None. For a return label, `person` is still the customer and `ship_from` the warehouse.
+    `service` is the order's shipping method. `weight_g` includes the packaging. It is 0 if unknown; an unknown
+    `ship_from` or `size_cm` is None. For a return label, `person` is still the customer and `ship_from` the warehouse.
 
     Staff can enter `chosen_service` (as `Carrier:Service`) and `export_exemption` (a US export filing exemption or
     number). `declare_customs` is true if they entered customs data.
@@ -508,6 +508,7 @@ class FindLostCalls(Struct, frozen=True, kw_only=True):
     - `next_return`: the number of the next return, or 0 if no parcel has shipped.
     - `next_edit`: the number of the pending or the next edit, or 0 if there can be none. `edit_token` is the pending one's.
     - `sender`: who dispatches new parcels. Of several, the one that needs the most lookups at the carrier.
+    - `staff_buy_labels`: staff buy the labels of at least one warehouse themselves.
     - `lost_period`: when the lost calls can have been made. None if `orderwright recover` has listed that period.
     - `listed`: what that command found for this order. `payments_listed` means that it includes all payment operations.
     - `controls`: by service, the key of a call that is known to be executed. If a lookup cannot find that key, the

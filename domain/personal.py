@@ -38,7 +38,7 @@ def plaintext_note(_owner: str, text: str) -> Note:
 
 
 CHECKOUT_PREFIXES = ("pi_", "cs_")
-"""Tokens with these prefixes stay unencrypted. They are references of single payments, like those in the accounts."""
+"""Tokens with these prefixes stay unencrypted. Each identifies one checkout payment, not a payment method."""
 _TOKEN_PREFIX = "sealed:"  # noqa: S105 - not a secret
 
 
@@ -79,7 +79,6 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
 
 
 def require_decrypted(person: Person | Sealed) -> Person:
-    """Return `person`, or raise `TypeError` if it is still encrypted."""
     if isinstance(person, Sealed):
         raise TypeError("personal data is still encrypted; decrypt it before this call")
     return person
@@ -107,7 +106,7 @@ class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
 
 
 MAX_NAME_HASHES = 1_000
-"""A key with this many gets no more. Every order reads them, and a reseller can have any number of recipients."""
+"""The limit per key. Every order reads its key's name hashes, and a reseller can have any number of recipients."""
 
 
 class KeyRow(Struct, frozen=True, kw_only=True, gc=False):

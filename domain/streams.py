@@ -12,32 +12,27 @@ ORDER_CATEGORIES = frozenset({"order", "payment", "fulfillment", "returns", "pro
 
 
 def order_stream(order_id: str) -> str:
-    """Return the name of the order's main stream."""
     return f"order-{order_id}"
 
 
 def payment_stream(order_id: str) -> str:
-    """Return the name of the order's payment stream."""
     return f"payment-{order_id}"
 
 
 def process_stream(order_id: str) -> str:
-    """Return the name of the order's process stream."""
+    """Return the name of the stream of the order's step results, comments and changes in the shop."""
     return f"process-{order_id}"
 
 
 def returns_stream(order_id: str) -> str:
-    """Return the name of the stream of all the order's returns."""
     return f"returns-{order_id}"
 
 
 def fulfillment_stream(order_id: str, number: int) -> str:
-    """Return the stream name of the order's nth fulfillment."""
     return f"fulfillment-{order_id}+{number}"
 
 
 def stock_stream(warehouse: str, sku: str) -> str:
-    """Return the name of the stock stream for a SKU at a warehouse."""
     return f"stock-{warehouse}+{sku}"
 
 
@@ -94,7 +89,7 @@ def require_order_id(stream: str) -> str:
 
 
 def lock_key(stream: str) -> str:
-    """Return a stream's consistency key: the ID of its order or dead letter, otherwise the stream name."""
+    """Return the key that an append locks: the ID of its order or dead letter, otherwise the stream name."""
     category, _, name = stream.partition("-")
     return name.partition("+")[0] if category in ORDER_CATEGORIES or category == "letter" else stream
 
@@ -105,7 +100,6 @@ def partition_key(stream: str) -> str:
 
 
 def fulfillment_id(order_id: str, number: int) -> str:
-    """Return the ID of the order's nth fulfillment."""
     return f"{order_id}+{number}"
 
 
@@ -126,7 +120,6 @@ def subject_of_key(key: str) -> str:
 
 
 def order_of_key(key: str) -> str:
-    """Return the order ID in an idempotency key."""
     return subject_of_key(key).partition("+")[0]
 
 

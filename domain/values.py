@@ -59,8 +59,8 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
     `weight_g` is the weight of all units. A `digital` line is not shipped. `line_id` is the shop's own ID of the line.
     If the line is a component of a bundle, `bundle` is the number of the bundle's line.
 
-    `edit` is the number of the edit that appended the line. For a swap, `replaces` is the submitted line that it stands
-    for, whose personalization it keeps.
+    `edit` is the number of the edit that appended the line. For a swap, `replaces` is the number of the original line,
+    whose personalization it keeps, even after several swaps. `bundle`, `edit` and `replaces` are 0 if unused.
     """
 
     number: int
@@ -96,7 +96,6 @@ def by_line(units: Iterable[Units]) -> Counter[int]:
 
 
 def by_sku(units: Sequence[Units]) -> dict[str, int]:
-    """Return the total quantity per SKU."""
     total: dict[str, int] = {}
     for item in units:
         total[item.sku] = total.get(item.sku, 0) + item.quantity

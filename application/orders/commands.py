@@ -56,7 +56,9 @@ class CancelOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         """Request the cancellation. Raises `TooLate` if the request fails only because its units have shipped."""
-        is_stock_in_doubt = any(missed_by_counts(view, number, context.bookings) for number in view.fulfillments)
+        # Units that were removed from a parcel can still be in its box, so staff may have written them off as missing.
+        has_removed_units = bool(removal_times(view))
+        may_be_written_off = any(missed_by_counts(view, number, context.bookings) for number in view.fulfillments)
         request = orders.RequestCancellation(
             reason=self.reason,
             note=context.encrypt(view, self.note),
@@ -64,13 +66,13 @@ class CancelOrder(OrderCommand):
             at=context.now,
             handed_over=view.handed_over(),
             units=as_units(view, self.lines),
-            is_stock_checked=bool(removal_times(view)) and not is_stock_in_doubt,
+            is_stock_checked=has_removed_units and not may_be_written_off,
         )
         try:
             return on_order(view, request)
         except CommandRefused as error:
-            including_shipped = by_line(open_units(view.order, frozenset())) - by_line(view.order.cancelling_units)
-            if request.handed_over and by_line(request.units) <= including_shipped:
+            not_cancelled = by_line(open_units(view.order, handed_over=frozenset()))  # includes the shipped units
+            if request.handed_over and by_line(request.units) <= not_cancelled - by_line(view.order.cancelling_units):
                 raise TooLate(error.reason, field=error.field) from None
             raise
 
@@ -89,7 +91,7 @@ class CancelOrder(OrderCommand):
         pending = by_line(view.order.cancelling_units)
         # Staff must repay what was paid outside the gateway, such as by gift card, and now pays for no goods.
         owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
-        if view.process.shop.is_unpaid():
+        if view.process.shop.is_unpaid():  # the connected shop shows no payment
             owed = 0
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))
         return replace(
@@ -146,19 +148,19 @@ class HoldOrder(OrderCommand):
         return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        """Place the hold. The same name, reason and note repeat an existing hold, whose deadline cannot change."""
+        """Place the hold. An active hold's name, reason and note repeat that hold, and need the same deadline."""
         holds = view.order.holds
-        same = next((hold for hold in holds.values() if self._describes(hold, context.decrypt(hold.note))), None)
-        if same is None and self.name in holds:
+        repeated = next((hold for hold in holds.values() if self._is_same(hold, context.decrypt(hold.note))), None)
+        if repeated is None and self.name in holds:
             raise CommandRefused(
                 f"the order already has a hold named {self.name}, with another reason or note; use another name",
                 field="name",
             )
-        if same and not self._has_deadline_of(same, context):
-            deadline = f"the deadline {format_time(same.until)}" if same.until else "no deadline"
+        if repeated and not self._has_deadline_of(repeated, context):
+            deadline = f"the deadline {format_time(repeated.until)}" if repeated.until else "no deadline"
             raise CommandRefused(
                 f"the order already has this hold, with {deadline}; to change that, place a hold with a new name and "
-                f"then release the hold {same.name}",
+                f"then release the hold {repeated.name}",
                 field="until",
             )
         new_name = self.name or generated_name(view.order, self.reason)
@@ -168,7 +170,7 @@ class HoldOrder(OrderCommand):
             by=context.actor,
             at=context.now,
             until=self.until,
-            name=same.name if same else new_name,
+            name=repeated.name if repeated else new_name,
         )
         return on_order(view, hold)
 
@@ -179,9 +181,9 @@ class HoldOrder(OrderCommand):
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         hold = earlier.after.order.all_holds[-1]
         note = context.decrypt(hold.note)  # None after an erasure; it then counts as the same note
-        return self._describes(hold, self.note if note is None else note) and self._has_deadline_of(hold, context)
+        return self._is_same(hold, self.note if note is None else note) and self._has_deadline_of(hold, context)
 
-    def _describes(self, hold: orders.Hold, note: str | None) -> bool:
+    def _is_same(self, hold: orders.Hold, note: str | None) -> bool:
         name = hold.name if hold.is_named else None
         return (name, hold.reason, note) == (self.name, self.reason, self.note)
 
@@ -264,7 +266,7 @@ class ChangeAddress(OrderCommand):
         return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
 
     def notice(self, after: OrderView) -> str:
-        return packing_notice(after, ())
+        return packing_notice(after, units=())
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         person = with_address(view, self.address, context)

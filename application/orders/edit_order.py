@@ -28,7 +28,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
-from orderwright.domain.process.edits import rules as edits
+from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.capture_amounts import value_remaining
 from orderwright.domain.process.payments.forecast import to_refund, to_release
@@ -111,7 +111,7 @@ class EditOrder(OrderCommand):
         if not (edit.lines or subtract_units(unshipped, edit.units)):
             raise CommandRefused("the edit removes all unshipped goods; cancel the order instead", field="remove")
         without_payment = structs.replace(edit, paid_by="")  # the amount due must not depend on how it is paid
-        edit = structs.replace(edit, due=edits.amount_due(view, without_payment))
+        edit = structs.replace(edit, due=edit_rules.amount_due(view, without_payment))
         edit = structs.replace(edit, out_of_stock=edit_goods.preview(view, edit, context).out_of_stock)
         _require_shippable(view, edit)
         self._require_payment(view, edit, context)
@@ -122,12 +122,12 @@ class EditOrder(OrderCommand):
         view = change.before
         [edit] = change.find(EditRequested)
         applied = editing.apply(view.order, edit, view.handed_over(), edit.at)
-        edited = edits.as_edited(view, edit, edit.at)
+        edited = edit_rules.as_edited(view, edit, edit.at)
         value_before = value_remaining(view).amount
         value_after = value_remaining(edited).amount
-        refunded_earlier = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
-        refunded = money_or_none(view, to_refund(view, value_after) - refunded_earlier)
-        owed = non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)
+        already_due = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
+        refunded = money_or_none(view, to_refund(view, value_after) - already_due)
+        owed = non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)  # paid elsewhere; staff repay it
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -149,7 +149,7 @@ class EditOrder(OrderCommand):
             owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),
-            revision=edits.revision(view),
+            revision=edit_rules.revision(view),
         )
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
@@ -171,13 +171,14 @@ class EditOrder(OrderCommand):
             return ""
         packed = packing_notice(after, () if pending.lines else pending.units)  # added lines can join any parcel
         awaited = "Orderwright has checked that the items have not shipped"
-        if edits.payment_must_wait(after):
+        if edit_rules.payment_must_wait(after):
             awaited = "the risk check, any fraud hold and any earlier custom step allow its payment"
         return "; ".join(filter(None, (f"the edit takes effect once {awaited}", packed)))
 
     def _require_editable(self, view: OrderView) -> None:
-        if self.revision not in {None, edits.revision(view)}:
-            raise OrderChanged(f"the order is at revision {edits.revision(view)}, not {self.revision}; review it again")
+        revision = edit_rules.revision(view)
+        if self.revision not in {None, revision}:
+            raise OrderChanged(f"the order is at revision {revision}, not {self.revision}; review it again")
         if view.order.editing or view.order.cancelling:
             change = "another edit" if view.order.editing else "a cancellation"
             raise OrderChanged(f"{change} of the order is in progress; review the order when it has finished")
@@ -187,7 +188,7 @@ class EditOrder(OrderCommand):
             raise CommandRefused(f"an order can have at most {MAX_LINES} lines")
 
     def _kept_recipes(self, view: OrderView) -> dict[str, Recipe]:
-        """Return the order's own recipe for each swap that keeps its SKU. It is empty unless the line is a bundle."""
+        """Return, by SKU, the order's recipe for each swap that changes only the price. Only a bundle's has parts."""
         placed = view.placed
         lines = placed.lines_by_number()
         recipes = {bundle.line.number: bundle.components for bundle in placed.bundles}
@@ -227,14 +228,14 @@ class EditOrder(OrderCommand):
     def _require_payment(self, view: OrderView, edit: EditRequested, context: CommandContext) -> None:
         """Require a second payment exactly if the edit costs more than the customer has approved."""
         total = view.placed.total
-        if view.process.settled:
+        if view.process.settled:  # an operator has recorded a debt to the customer as repaid
             new_total = editing.apply(view.order, edit, view.handed_over(), edit.at).total
             if new_total.amount > total.amount:
                 raise CommandRefused("money for this order was paid back outside Orderwright; submit a separate order")
-        is_paid = bool(edit.token or edit.paid_by)
-        if is_paid and not edit.due:
+        has_second_payment = bool(edit.token or edit.paid_by)
+        if has_second_payment and not edit.due:
             raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
-        if edit.due and not is_paid:
+        if edit.due and not has_second_payment:
             due = format_money(Money(amount=edit.due, currency=total.currency))
             raise CommandRefused(
                 f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
@@ -246,25 +247,25 @@ class EditOrder(OrderCommand):
             raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")
 
 
-def _validated_line(line: L, kind: type[L], name: str) -> L:
+def _validated_line(line: L, kind: type[L], path: str) -> L:
     if not isinstance(line, kind):
-        raise CommandRefused(f"must contain {kind.__name__} objects", field=name)
+        raise CommandRefused(f"must contain {kind.__name__} objects", field=path)
     limits = {"line": MAX_LINES, "quantity": MAX_QUANTITY, "amount": MAX_AMOUNT, "weight_g": MAX_WEIGHT}
     limits["tax"] = line.amount if type(line.amount) is int else 0
     for key, limit in limits.items():
         value = getattr(line, key, None)
         if value is not None and key in {"line", "quantity"}:
-            positive(value, f"{name}.{key}")
+            positive(value, f"{path}.{key}")
         if value is not None and (type(value) is not int or not 0 <= value <= limit):
-            raise CommandRefused(f"must be a whole number from 0 to {limit}, not {value!r}", field=f"{name}.{key}")
+            raise CommandRefused(f"must be a whole number from 0 to {limit}, not {value!r}", field=f"{path}.{key}")
     texts = {
-        key: parse_text(getattr(line, key), f"{name}.{key}") for key in ("name", "line_id") if getattr(line, key, "")
+        key: parse_text(getattr(line, key), f"{path}.{key}") for key in ("name", "line_id") if getattr(line, key, "")
     }
-    return structs.replace(line, sku=validate_id(line.sku, f"{name}.sku"), **texts)
+    return structs.replace(line, sku=validate_id(line.sku, f"{path}.sku"), **texts)
 
 
 def _stocked(skus: set[str], context: CommandContext) -> set[str]:
-    """Return the SKUs of which a warehouse has a stock record or is a supplier, and the bundles that contain one."""
+    """Return the SKUs that have a stock record or a supplier at some warehouse, and the bundles that contain one."""
 
     def is_known(sku: str, warehouse: str) -> bool:
         return sku in context.policy.setup_of(warehouse).skus or context.stock.version(stock_stream(warehouse, sku)) > 0
@@ -294,7 +295,7 @@ def _require_shippable(view: OrderView, edit: EditRequested) -> None:
 
 
 def _is_same_request(edit: EditRequested, stored: EditRequested) -> bool:
-    """Ignore components, `digital` and omitted names, because recipes, stock records and names may have changed."""
+    """Compare two edits without components, `digital` and omitted names, which depend on data that can change."""
     same_fields = edit.units == stored.units and edit.notify == stored.notify
     if not same_fields or len(edit.ordered_lines()) != len(stored.ordered_lines()):
         return False

@@ -42,14 +42,14 @@ class FlagShopChange(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         revision = self._revision_hash(view, context)
-        known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
-        review = needs_review(view, self.change)
+        is_known = any((event.change, event.revision) == (self.change, revision) for event in view.process.shop_changes)
+        is_for_review = needs_review(view, self.change)
         is_refund_after_shipping = self.change.suggests_refund and has_shipped(view)
-        if known or not (review or is_refund_after_shipping):
+        if is_known or not (is_for_review or is_refund_after_shipping):
             return ()
         by = context.actor
         now = context.now
-        event = ShopChangeDetected(change=self.change, revision=revision, by=by, at=now, needs_review=review)
+        event = ShopChangeDetected(change=self.change, revision=revision, by=by, at=now, needs_review=is_for_review)
         changes: Changes = ((process_stream(view.order_id), (event,)),)
         if can_still_ship(view):
             changes += on_order(view, PlaceHold(reason=HoldReason.SHOP_CHANGE, note="", by=by, at=now))
@@ -66,7 +66,7 @@ class FlagShopChange(OrderCommand):
         return event.change is self.change and self._revision_hash(earlier.before, context) in {"", event.revision}
 
     def _revision_hash(self, view: OrderView, context: CommandContext) -> str:
-        """Hash the revision with the customer's key. The empty result without either one matches any earlier hash."""
+        """Hash the revision with the customer's key. Return "" if either is missing, which matches any hash."""
         owner = view.placed.person.owner
         key = context.key_store.key(owner) if self.revision and context.key_store and owner else None
         return key.digest(ascii(self.revision))[:16] if key else ""

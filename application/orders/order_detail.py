@@ -64,10 +64,10 @@ class OrderDetail:
     unpaid: Sequence[int]
     stall: Stall | None
     status: order_status.BlockingReason
-    is_unknown_sku: Callable[[str], bool]
-    suppliers: Mapping[str, str]
-    is_erased: Callable[[str], bool]
-    is_historical: bool = False
+    is_unknown_sku: Callable[[str], bool]  # whether a backordered SKU gets the unknown-SKU item
+    suppliers: Mapping[str, str]  # by SKU, the warehouse that supplies it
+    is_erased: Callable[[str], bool]  # takes the owner of an encryption key
+    is_historical: bool = False  # this is a past state of the order
     steps: Sequence[OrderStep] = ()
 
     @property
@@ -75,8 +75,8 @@ class OrderDetail:
         """The order's problems that need an operator's attention, except for its failed jobs."""
         if self.is_historical:
             return []
-        backordered = possible_unknown_skus(self.view, self.suppliers)
-        unknown = [item for sku, item in backordered.items() if self.is_unknown_sku(sku)]
+        items_by_sku = possible_unknown_skus(self.view, self.suppliers)
+        unknown = [item for sku, item in items_by_sku.items() if self.is_unknown_sku(sku)]
         items = order_items(self.view)
         if items and self.is_erased(self.view.placed.person.owner):
             items = order_items(replace(self.view, is_erased=True))
@@ -104,8 +104,8 @@ class OrderDetail:
 
     @property
     def notes(self) -> list[OrderEvent]:
-        """The events after placement that carry a note."""
-        return [event for event in self.events[1:] if event.data.get("note") and not _holds_step_data(event)]
+        """The events after placement that carry a note, unless that note is the result data of a custom step."""
+        return [event for event in self.events[1:] if event.data.get("note") and not _is_note_step_data(event)]
 
 
 def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -> Sequence[RecordedEvent]:
@@ -144,11 +144,12 @@ class OrderDetailQuery:
         """
         events = order_events(self.store, order_id, as_of)
         keys = self.keys()
+        decryptor = keys if personal_data else None  # None redacts the personal data
         summary = fold_order(events)
-        view = view_of(order_id, _with_payers(events, keys) if personal_data else events)
+        view = view_of(order_id, _with_decrypted_paid_by(events, keys) if personal_data else events)
         jobs = self.store.runs(order_id) if as_of is None else []
         if personal_data:
-            jobs = [_with_message(job, view, keys) for job in jobs]
+            jobs = [_with_decrypted_error(job, view, keys) for job in jobs]
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
         unpaid = unpaid_parcel_numbers(view)
@@ -156,7 +157,7 @@ class OrderDetailQuery:
         if stall and order_id not in stall.orders:
             stall = None
         # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
-        tokens = personal_data and keys.decrypt(events[0].event.person) is not None
+        show_tokens = personal_data and keys.decrypt(events[0].event.person) is not None
         if as_of is None:
             status = self._status(summary, view, jobs, stall, is_unpaid=bool(unpaid))
         else:
@@ -166,7 +167,7 @@ class OrderDetailQuery:
             summary=summary,
             view=view,
             lines=view.placed.ordered_lines(),
-            events=[_event(event, summary, keys if personal_data else None, tokens=tokens) for event in events],
+            events=[_displayed(event, summary, decryptor, tokens=show_tokens) for event in events],
             runs=jobs,
             unpaid=unpaid,
             stall=stall,
@@ -175,7 +176,7 @@ class OrderDetailQuery:
             suppliers=self.suppliers,
             is_erased=self.is_erased,
             is_historical=as_of is not None,
-            steps=order_steps(view, keys if personal_data else None),
+            steps=order_steps(view, decryptor),
         )
 
     def customer_names(self, order_ids: Sequence[str]) -> dict[str, str]:
@@ -211,15 +212,14 @@ class OrderDetailQuery:
 
 
 def summarize(event: object) -> str:
-    """Return the event's one-line summary."""
     if not isinstance(event, TimelineEvent):
         raise Poison(f"{type(event).__name__} is not an order event")
     edit = edit_of(event)
     return f"second payment for edit {edit}: {event.summary()}" if edit else event.summary()
 
 
-def _with_payers(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:
-    """Yield the events with the decrypted text of how the shop collected each edit's payment."""
+def _with_decrypted_paid_by(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[RecordedEvent]:
+    """Yield the events with each edit's `paid_by` decrypted. That text says how the shop collected the payment."""
     payers: dict[int, str] = {}
     for recorded in events:
         event = recorded.event
@@ -231,16 +231,16 @@ def _with_payers(events: Sequence[RecordedEvent], keys: Decryptor) -> Iterator[R
         yield replace(recorded, event=event)
 
 
-def _with_message(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:
+def _with_decrypted_error(job: JobRow, view: OrderView, keys: Decryptor) -> JobRow:
     return job._replace(last_error=job.last_error and reveal_message(job.last_error, view, job.key, keys))
 
 
-def _holds_step_data(entry: OrderEvent) -> bool:
+def _is_note_step_data(entry: OrderEvent) -> bool:
     event = entry.recorded.event
     return isinstance(event, CustomStepReturned) or (isinstance(event, CustomStepSignaled) and event.outcome == "done")
 
 
-def _event(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
+def _displayed(recorded: RecordedEvent, order: OrderSummary, keys: Decryptor | None, *, tokens: bool) -> OrderEvent:
     event = recorded.event
     summary = summarize(event)
     if isinstance(event, OrderClosed | OutcomeCorrected) and event.outcome == order.outcome:

@@ -54,20 +54,20 @@ def second_payments(view: OrderView) -> Iterator[tuple[int, str, Money]]:
 
 def line_changes(view: OrderView) -> dict[int, str]:
     """Return what the applied edits did to each line, such as `1 replaced by edit 2`."""
-    submitted = {line.number: line.replaces or line.number for line in view.placed.ordered_lines()}
+    origins = {line.number: line.replaces or line.number for line in view.placed.ordered_lines()}
     changes = defaultdict[int, list[str]](list)
     for edit in (edit for edit in view.order.edits if edit.status == "applied"):
         request = edit.request
         removed = _removed(view, edit)
-        not_replaced = Counter[int]()  # by submitted line: the removed units, less those added in their place
+        not_replaced = Counter[int]()  # by the line number before any swap: units removed, less units swapped in
         for units in removed:
-            not_replaced[submitted[units.line]] += units.quantity
+            not_replaced[origins[units.line]] += units.quantity
         for line in request.ordered_lines():
             not_replaced[line.replaces] -= line.quantity
-            origin = f" in place of line {line.replaces}" if line.replaces else ""
-            changes[line.number].append(f"added by edit {request.number}{origin}")
+            suffix = f" in place of line {line.replaces}" if line.replaces else ""
+            changes[line.number].append(f"added by edit {request.number}{suffix}")
         for units in removed:
-            verb = "removed" if not_replaced[submitted[units.line]] > 0 else "replaced"
+            verb = "removed" if not_replaced[origins[units.line]] > 0 else "replaced"
             changes[units.line].append(f"{units.quantity} {verb} by edit {request.number}")
     return {number: ", ".join(texts) for number, texts in changes.items()}
 
@@ -77,7 +77,7 @@ def _listed(items: Iterable[Units | OrderLine], names: Mapping[str, str]) -> str
     for item in items:
         sku = decode_id(item.sku)
         product = f"{names[item.sku]} ({sku})" if names.get(item.sku) else sku
-        times = "\N{MULTIPLICATION SIGN}" if names else "x"  # only pages pass names
+        times = "\N{MULTIPLICATION SIGN}" if names else "x"  # only the dashboard asks for names
         texts.append(f"{item.quantity} {times} {product}")
     return ", ".join(texts)
 

@@ -18,12 +18,12 @@ def order_people(
     A damaged order is skipped, so that it does not make a whole list unreadable.
     """
     try:
-        events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})
+        events = store.read({order_stream(order_id): NO_STREAM for order_id in order_ids})  # from the first event
         versions = [row for row in events if isinstance(row.event, OrderPlaced | ShippingAddressChanged)]
         keys.fetch({row.event.person.owner for row in versions})  # one query fills the cache
         people = [keys.decrypt_person(row.event.person) for row in versions]
     except Poison:
-        if len(order_ids) > 1:
+        if len(order_ids) > 1:  # read each order alone, so that only the damaged ones are skipped
             for order_id in order_ids:
                 yield from order_people(store, keys, [order_id])
         return

@@ -103,7 +103,7 @@ def describe_holds(view: OrderView) -> BlockingReason | None:
     holds = view.order.holds
     causes = {name: cause for name in holds if (cause := hold_cause(view, name))}
     deadline = min((hold.until for hold in holds.values() if hold.until and view.has_unshipped_goods()), default=None)
-    has_names = any(name != hold.reason for name, hold in holds.items())
+    has_names = any(name != hold.reason for name, hold in holds.items())  # chosen, or generated like `OTHER-2`
     if not (causes or deadline or has_names):
         return None
     message = f"On hold ({', '.join(map(hold_label, holds.values()))})"

@@ -2,6 +2,7 @@
 
 A partial cancellation first removes units that are not yet assigned to a warehouse, then backordered units, and finally
 units in the newest parcels. If only some units of a parcel are cancelled, the parcel ships with the remaining units.
+`handed_over` holds the IDs of the parcels that have shipped or certainly will.
 """
 
 from collections.abc import Sequence
@@ -15,12 +16,12 @@ from orderwright.domain.values import Units, by_line, subtract_units
 
 
 class Selection(Struct, frozen=True, kw_only=True):
-    """The units selected for cancellation and the effect on parcels and backorders. See `LinesCancelled`."""
+    """The units selected for cancellation, and the effect on parcels and backorders."""
 
     units: tuple[Units, ...]
-    stood_down: tuple[str, ...]
-    reduced: tuple[Assignment, ...] = ()
-    backorders: tuple[Backorder, ...] = ()
+    stood_down: tuple[str, ...]  # the IDs of the parcels that lose all their units
+    reduced: tuple[Assignment, ...] = ()  # the parcels that lose some units, each with the units that it keeps
+    backorders: tuple[Backorder, ...] = ()  # all backorders that remain
 
 
 def open_assignments(order: Order, handed_over: frozenset[str]) -> list[Assignment]:
@@ -36,11 +37,11 @@ def open_units(order: Order, handed_over: frozenset[str]) -> tuple[Units, ...]:
 
 def select_units(order: Order, requested: Sequence[Units], handed_over: frozenset[str]) -> Selection:
     """Choose the units to cancel. They are fewer than `requested` if the order has too few open units."""
-    still_to_plan, remaining = _subtract(order.to_plan(), requested)
+    still_to_plan, still_to_cancel = _cancel_from(order.to_plan(), requested)
     stood_down: list[str] = []
     reduced: list[Assignment] = []
     for assignment in reversed(open_assignments(order, handed_over)):
-        kept, remaining = _subtract(assignment.units, remaining)
+        kept, still_to_cancel = _cancel_from(assignment.units, still_to_cancel)
         if not kept:
             stood_down.append(assignment.fulfillment_id)
         elif kept != assignment.units:
@@ -52,14 +53,14 @@ def select_units(order: Order, requested: Sequence[Units], handed_over: frozense
             units = replace(backorder.units, quantity=min(backorder.units.quantity, limit))
             backorders.append(replace(backorder, units=units))
     return Selection(
-        units=subtract_units(requested, remaining),
+        units=subtract_units(requested, still_to_cancel),
         stood_down=tuple(stood_down),
         reduced=tuple(reduced),
         backorders=tuple(backorders),
     )
 
 
-def _subtract(units: Sequence[Units], requested: Sequence[Units]) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+def _cancel_from(units: Sequence[Units], requested: Sequence[Units]) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Return the units that are kept, and the requested units that must be cancelled elsewhere."""
     kept = subtract_units(units, requested)
     removed = subtract_units(units, kept)

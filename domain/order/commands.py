@@ -1,7 +1,7 @@
 """The commands of an order, each with its rule: placement, risk, holds, planning, cancellation and closing.
 
 These rules never load the state of payments or parcels. Instead, each command includes the data that its rule needs,
-such as which parcels have shipped.
+such as `handed_over`: the IDs of the parcels that have shipped or certainly will, and so can no longer change.
 """
 
 from collections import Counter
@@ -35,7 +35,6 @@ class OrderCommand(Struct, frozen=True, kw_only=True):
 
 
 def decide(command: OrderCommand, order: Order) -> Events:
-    """Apply the command's rule. Every command except `PlaceOrder` needs an existing order."""
     if order.placed is None and not isinstance(command, PlaceOrder):
         raise CommandRefused("there is no such order")
     return command.decide(order)
@@ -178,7 +177,7 @@ class ExtendAssignment(OrderCommand, frozen=True, kw_only=True):
     at: datetime
 
     def decide(self, order: Order) -> Events:
-        """Take the units from the cancelled ones if `was_cancelled`, or else where a partial cancellation would."""
+        """Take the units from the cancelled ones if `was_cancelled`, or else select them as a cancellation would."""
         units = self.added.units
         if self.was_cancelled:
             cancelled = common_units(units, order.cancelled)
@@ -261,12 +260,12 @@ class ReleaseHold(OrderCommand, frozen=True, kw_only=True):
 
 
 class ChangePaymentToken(OrderCommand, frozen=True, kw_only=True):
-    """Replace the payment method and release any `AWAITING_PAYMENT` hold. `unpaid` allows it on a closed order."""
+    """Replace the payment method and release the unnamed `AWAITING_PAYMENT` holds."""
 
     token: str
     by: str
     at: datetime
-    unpaid: bool = False
+    unpaid: bool = False  # a shipped parcel is not paid, so even a closed order accepts a new payment method
 
     def decide(self, order: Order) -> Events:
         if not self.unpaid:
@@ -303,13 +302,12 @@ def _require_open(order: Order) -> None:
 
 
 def _release_unnamed(order: Order, reason: events.HoldReason, by: str, at: datetime) -> list[events.HoldReleased]:
-    """Release every unnamed hold with this reason."""
     holds = [hold for hold in order.holds.values() if hold.reason is reason and not hold.is_named]
     return [_release(hold, "", by, at) for hold in holds]
 
 
 def _release(hold: Hold, note: Note, by: str, at: datetime) -> events.HoldReleased:
-    stored_name = "" if hold.name == hold.reason else hold.name
+    stored_name = "" if hold.name == hold.reason else hold.name  # events omit a name that is only the reason
     return events.HoldReleased(reason=hold.reason, note=note, by=by, at=at, name=stored_name)
 
 
@@ -317,10 +315,7 @@ def _release(hold: Hold, note: Note, by: str, at: datetime) -> events.HoldReleas
 
 
 class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
-    """Request the cancellation of `units`, or of the whole order if `units` is empty.
-
-    `handed_over` holds the IDs of the parcels that can no longer be cancelled.
-    """
+    """Request the cancellation of `units`, or of the whole order if `units` is empty."""
 
     reason: events.CancelReason
     note: Note
@@ -328,7 +323,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
     at: datetime
     handed_over: frozenset[str] = frozenset()
     units: tuple[Units, ...] = ()
-    is_stock_checked: bool = False
+    is_stock_checked: bool = False  # only copied to `CancellationRequested`, which explains it
 
     def decide(self, order: Order) -> Events:
         if self.units:
@@ -338,7 +333,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         if is_being_cancelled or is_cancelled:
             return []
         if open_units(order, self.handed_over):
-            return [self._event(())]
+            return [self._event(units=())]
         if order.cancellations:  # only shipped units remain, so this repeats an earlier cancellation
             return []
         if order.closed:
@@ -353,7 +348,7 @@ class RequestCancellation(OrderCommand, frozen=True, kw_only=True):
         requested = by_line((*order.cancelling_units, *self.units))
         for line, quantity in sorted(requested.items()):
             if quantity > cancellable[line]:
-                raise CommandRefused(_quantity_error(order.placed, line, cancellable[line]), field="line")
+                raise CommandRefused(_too_many_units_message(order.placed, line, cancellable[line]), field="line")
         if order.cancelling and order.is_ending():  # the pending cancellation already includes all units
             return []
         require_whole(order.placed.bundles, self.units)
@@ -392,8 +387,8 @@ class CancelOpenLines(OrderCommand, frozen=True, kw_only=True):
         return [events.LinesCancelled(**asdict(selection), reason=order.cancelling, at=self.at)]
 
 
-def _quantity_error(placed: events.OrderPlaced, line: int, cancellable: int) -> str:
-    """Say how many units of the line can be cancelled. For a component, say it of its bundle."""
+def _too_many_units_message(placed: events.OrderPlaced, line: int, cancellable: int) -> str:
+    """Say how many units of the line can be cancelled. For a component, report its bundle's line instead."""
     lines = placed.lines_by_number()
     if line not in lines:
         return f"there is no line {line}; the order has lines {min(lines)} to {max(lines)}"

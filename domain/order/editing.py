@@ -67,15 +67,16 @@ def changed_lines(
 ) -> tuple[tuple[Units, ...], tuple[OrderLine, ...]]:
     """Return the units that the edit cancels and the lines that it appends. Raises `CommandRefused`.
 
-    The units may have shipped. A removed bundle appears as its components, and an appended one is not expanded yet.
-    `stocked` holds the new SKUs that a warehouse knows, which are therefore not digital.
+    `remove` holds quantities by line number, `handed_over` the IDs of the shipped parcels, and `stocked` the new SKUs
+    that a warehouse knows, which are therefore not digital. A removed bundle appears as its components, and an
+    appended one is not expanded yet. The units may have shipped; `is_possible` checks that.
     """
     placed = order.placed
     assert placed is not None  # noqa: S101 - only placed orders get commands
     lines = placed.lines_by_number()
-    edit = len(order.edits) + 1
+    edit_number = len(order.edits) + 1
     for number in {*remove, *(swap.line for swap in swaps)}:
-        _require_own_line(lines, number)
+        _require_editable_line(lines, number)
     cancelled = by_line(as_ordered(placed.bundles, order.cancelled))
     unshipped = by_line(as_ordered(placed.bundles, open_units(order, handed_over)))
     removed = Counter(remove)
@@ -87,13 +88,13 @@ def changed_lines(
         # If none is unshipped, name units anyway, so that the edit is refused instead of swapping nothing.
         default_quantity = still_unshipped if still_unshipped > 0 else max(kept, 1)
         quantity = swap.quantity or default_quantity
-        swapped = replace(_swapped(line, swap, kept, quantity), number=number, edit=edit)
+        swapped = replace(_swapped(line, swap, kept, quantity), number=number, edit=edit_number)
         if swap.sku != line.sku:
             swapped = _as_other_product(swapped, swap, placed, stocked)
         added.append(swapped)
         removed[line.number] += quantity
     first = max(lines) + len(added) + 1
-    added += [OrderLine(number=number, edit=edit, **asdict(line)) for number, line in enumerate(add, first)]
+    added += [OrderLine(number=number, edit=edit_number, **asdict(line)) for number, line in enumerate(add, first)]
     is_digital_order = all(line.digital for line in lines.values())
     if is_digital_order and any(not line.digital for line in added):
         raise CommandRefused(
@@ -109,7 +110,7 @@ def changed_lines(
     return units, tuple(added)
 
 
-def _require_own_line(lines: Mapping[int, OrderLine], number: int) -> None:
+def _require_editable_line(lines: Mapping[int, OrderLine], number: int) -> None:
     if number not in lines:
         raise CommandRefused(f"there is no line {number}; the order has lines {min(lines)} to {max(lines)}")
     bundle = lines[number].bundle
@@ -143,7 +144,7 @@ def _swapped(line: OrderLine, swap: Swap, kept: int, quantity: int) -> OrderLine
 
 
 def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked: Container[str]) -> OrderLine:
-    """Replace what describes the old product by what the order knows about the new SKU. The settings give the rest."""
+    """Take the name, weight and `digital` of the order's latest line with the new SKU. Without one, the weight is 0."""
     known = next((other for other in reversed(placed.ordered_lines()) if other.sku == swap.sku), None)
     if known is None:
         return replace(line, name=swap.name, weight_g=0, digital=line.digital and swap.sku not in stocked)
@@ -152,7 +153,7 @@ def _as_other_product(line: OrderLine, swap: Swap, placed: OrderPlaced, stocked:
 
 
 def with_names(event: E, names: Mapping[str, str]) -> E:
-    """Give each line and bundle without a name that of its SKU. A line's own name stays, because the customer saw it."""
+    """Fill in the missing names of lines and bundles from `names`, by SKU. A name that the customer saw stays."""
 
     def named(line: OrderLine) -> OrderLine:
         return replace(line, name=line.name or names.get(line.sku, ""))
@@ -204,18 +205,21 @@ def origins(placed: OrderPlaced) -> dict[int, int]:
 def pair_by_sku(
     origin: Mapping[int, int], old: Sequence[Units], new: Sequence[Units], *, across_origins: bool = True
 ) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
-    """Pair `old` and `new` units of the same SKU: those with one origin first, and others only if `across_origins`."""
+    """Return the `old` and the `new` units that pair up by SKU, as two tuples whose entries correspond.
+
+    `origin` is the result of `origins`. Lines with one origin pair first, and others only if `across_origins`.
+    """
     unpaired_old = by_line(old)
     unpaired_new = by_line(new)
     candidates = [(first, second) for first in old for second in new if first.sku == second.sku]
     related = [(first, second) for first, second in candidates if origin[first.line] == origin[second.line]]
-    before: list[Units] = []
-    after: list[Units] = []
+    paired_old: list[Units] = []
+    paired_new: list[Units] = []
     pairs = related + candidates if across_origins else related
     for first, second in pairs:
         if quantity := min(unpaired_old[first.line], unpaired_new[second.line]):
-            before.append(replace(first, quantity=quantity))
-            after.append(replace(second, quantity=quantity))
+            paired_old.append(replace(first, quantity=quantity))
+            paired_new.append(replace(second, quantity=quantity))
             unpaired_old[first.line] -= quantity
             unpaired_new[second.line] -= quantity
-    return tuple(before), tuple(after)
+    return tuple(paired_old), tuple(paired_new)

@@ -1,4 +1,4 @@
-"""What the built-in emails need besides a request's `facts`.
+"""What the built-in emails need besides the template variables in `NotifyCustomer.facts`.
 
 `facts` is a message format, and a service may reject a retry whose `facts` differ. These values never reach an HTTP
 service, so they may describe the order as it is at each attempt.

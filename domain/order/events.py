@@ -174,10 +174,10 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         subtotal = sum([line.amount - line.share for line in self.lines if not line.edit]) if self.discount else 0
         values = {}
         for line in self.lines:
-            submitted = line.amount - line.share
+            own_amount = line.amount - line.share  # without the order-level tax and discount
             has_order_discount = subtotal and (line.share or not line.edit)
-            order_discount = self.discount * submitted // subtotal if has_order_discount else 0
-            net = max(submitted - line.tax, 0)
+            order_discount = self.discount * own_amount // subtotal if has_order_discount else 0
+            net = max(own_amount - line.tax, 0)
             values[line.number] = net - order_discount if net > order_discount else net + line.discount
         return values
 
@@ -276,7 +276,8 @@ class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
 class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """Cancellation was requested for `units` or, if that is empty, for everything that has not shipped.
 
-    `is_stock_checked` means that units were removed from a parcel earlier, and no write-off since can have missed them.
+    `is_stock_checked` means that units were removed from a parcel earlier, and that they cannot have been written off
+    by mistake while they were still in its box. If nothing ships, staff are then not asked to check that parcel.
     """
 
     SCHEMA = 3
@@ -471,8 +472,8 @@ class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
 class AssignmentExtended(TimelineEvent, frozen=True, kw_only=True):
     """The units of `added` now belong to its parcel, because they shipped in it or the parcel waited for them.
 
-    If `was_cancelled` is true, the units are no longer cancelled. Otherwise their other plans end: `stood_down`,
-    `reduced` and `backorders` are as in `LinesCancelled`.
+    If `was_cancelled` is true, the units are no longer cancelled. Otherwise they leave their earlier parcels and
+    backorders: `stood_down`, `reduced` and `backorders` are as in `LinesCancelled`.
     """
 
     added: Assignment

@@ -23,7 +23,6 @@ class RuleHold(Struct, frozen=True, kw_only=True):
 
 
 def is_valid_name(name: object) -> bool:
-    """Return whether a holder may choose this name."""
     return isinstance(name, str) and re.fullmatch(r"[a-z][a-z0-9_-]{0,39}", name) is not None
 
 
@@ -41,9 +40,9 @@ def generated_name(order: Order, reason: HoldReason) -> str:
 def holds_to_release(order: Order, reason: HoldReason | None, name: str) -> list[Hold]:
     """Return the hold with this name or, without a name, every unnamed hold with a matching reason.
 
-    The reasons that the hold rule lists are separate checks, so one release ends only the oldest of those. Raises
-    `CommandRefused` if the name is unknown or has another reason, or if a request without a name fits named holds and
-    has never fitted an unnamed one. Any other request that fits no active hold returns an empty list.
+    Of the unnamed holds that the shop's hold rule placed, only the oldest is returned: each is a separate check.
+    Raises `CommandRefused` if the name is unknown or has another reason, or if a request without a name matches named
+    holds and the order never had a matching unnamed one. Any other request without an active hold returns no holds.
     """
     if name:
         known = [hold for hold in order.all_holds if hold.name == name]

@@ -37,7 +37,7 @@ class Totals(Struct, frozen=True, kw_only=True):
 def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Units] = ()) -> tuple[PricedItem, ...]:
     """Price the units, with complete bundles instead of their components.
 
-    Three units for 10.00 cost 3.33, 3.33 and 3.34, so a price depends on the units that come first (`after`).
+    Three units for 10.00 cost 3.33, 3.33 and 3.34, so a price depends on the position: `units` follow those in `after`.
     """
     lines = placed.lines_by_number()
     earlier = by_line(as_ordered(placed.bundles, after))
@@ -52,7 +52,6 @@ def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Un
 
 
 def kept_units(placed: OrderPlaced, cancelled: Sequence[Units] = ()) -> tuple[Units, ...]:
-    """Return the order's units without the cancelled ones."""
     ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
     return subtract_units(ordered, cancelled)
 

@@ -1,7 +1,7 @@
 """The state of an order, rebuilt from its events.
 
 Each ordered unit of a product is always in exactly one state: cancelled, assigned to a parcel, backordered, or waiting
-for stock allocation.
+for stock allocation. A "plan" is the result of one allocation, and an `Assignment` holds the units of one parcel.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,13 +18,13 @@ from orderwright.domain.values import Units, add_units, by_line, subtract_units
 
 
 class Hold(Struct, frozen=True, kw_only=True):
-    """A hold. `name` is unique among the active holds. `ordinal` is a sequence number that identifies its timer."""
+    """A hold. `ordinal` counts the order's holds from 1, and identifies the hold's timer."""
 
-    name: str
+    name: str  # unique among the active holds: chosen (`legal`), the reason (`OTHER`), or generated (`OTHER-2`)
     reason: events.HoldReason
     ordinal: int
     note: Note
-    rule_reason: str
+    rule_reason: str  # the text that the shop's hold rule returned; empty for any other hold
     by: str
     at: datetime
     until: datetime | None
@@ -70,19 +70,19 @@ class Order(Struct, frozen=True, kw_only=True):
     short_since: datetime | None = None  # since when the order has continuously had backordered units
     assignments: tuple[events.Assignment, ...] = ()
     backorders: tuple[events.Backorder, ...] = ()
-    open_units: tuple[Units, ...] = ()  # the cached result of `to_plan`
-    unplanned_units: tuple[Units, ...] = ()  # the cached result of `unplanned`
+    open_units: tuple[Units, ...] = ()  # cached `to_plan`; unlike `cancellation.open_units`, it has no assigned units
+    unplanned_units: tuple[Units, ...] = ()  # cached `unplanned`
     delays_parcels: bool = False  # a `ship-complete` order lost units, so its parcels wait while any is unallocated
     excluded: tuple[tuple[str, str], ...] = ()  # the (warehouse, SKU) pairs to avoid; an empty SKU stands for all
 
     # The pending cancellation, and the completed ones
     cancelling: events.CancelReason | None = None
-    cancelling_units: tuple[Units, ...] = ()  # empty unless it is partial
-    is_stock_checked: bool = False  # see the latest `CancellationRequested`
+    cancelling_units: tuple[Units, ...] = ()  # empty unless the pending cancellation is partial
+    is_stock_checked: bool = False  # the latest `CancellationRequested.is_stock_checked`
     cancel_reasons: tuple[events.CancelReason, ...] = ()
-    cancelled: tuple[Units, ...] = ()
-    cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)  # each partial one, by number
-    cancelled_after: tuple[tuple[Units, ...], ...] = ()  # the value of `cancelled` after each one
+    cancelled: tuple[Units, ...] = ()  # includes the units that edits removed
+    cancelled_lines: Mapping[int, tuple[Units, ...]] = field(default_factory=dict)  # by number; only partial ones
+    cancelled_after: tuple[tuple[Units, ...], ...] = ()  # the value of `cancelled` after each cancellation
 
     # Edits
     original: events.OrderPlaced | None = None  # `placed` before the first edit
@@ -145,7 +145,6 @@ def has_backordered_units(backorders: Sequence[events.Backorder]) -> bool:
 
 
 def assigned_units(assignments: Sequence[events.Assignment]) -> list[Units]:
-    """Return the units of all the assignments."""
     return [units for assignment in assignments for units in assignment.units]
 
 
@@ -163,18 +162,18 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
     """Return the state after applying `event`."""
     match event:
         case events.OrderPlaced():
-            return _recount(replace(order, placed=event))
+            return _update_cache(replace(order, placed=event))
         case events.RiskAssessed():
             return replace(order, risk=event.decision)
         case events.HoldPlaced():
             return _apply_hold(order, event)
         case events.HoldReleased():
-            released = event.name or event.reason  # releasing `NO_WAREHOUSE` tries all warehouses again
+            released = event.name or event.reason
             holds = {name: hold for name, hold in order.holds.items() if name != released}
-            excluded = () if event.reason is events.HoldReason.NO_WAREHOUSE else order.excluded
-            return replace(order, holds=holds, planned_at=None, excluded=excluded)
+            tries_all_warehouses = event.reason is events.HoldReason.NO_WAREHOUSE
+            return replace(order, holds=holds, planned_at=None, excluded=() if tries_all_warehouses else order.excluded)
         case events.FulfillmentPlanned():
-            return _recount(_apply_plan(order, event))
+            return _update_cache(_apply_plan(order, event))
         case events.CancellationRequested():
             order = replace(order, is_stock_checked=event.is_stock_checked)
             cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
@@ -182,13 +181,13 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
         case events.CancellationRefused():
             return replace(order, cancelling=None, cancelling_units=())
         case events.LinesCancelled():
-            return _recount(_apply_cancellation(order, event))
+            return _update_cache(_apply_cancellation(order, event))
         case events.EditRequested():
             return replace(order, edits=(*order.edits, Edit(request=event)), editing=event)
         case events.OrderEdited():
-            return _recount(_apply_edit(order, event))
+            return _update_cache(_apply_edit(order, event))
         case events.EditRefused():
-            return _end_edit(order, status="refused", refusal=event)
+            return _finish_edit(order, status="refused", refusal=event)
         case events.PaymentTokenChanged(token=token):
             return replace(order, payment_token=token, former_tokens=order.payment_tokens())
         case events.ShippingAddressChanged():
@@ -196,21 +195,21 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
         case events.AssignmentReduced():
             kept = _reduce_assignments(order.assignments, event)
             if event.excludes:
-                order = _exclude(order, event)
+                order = _exclude_warehouse(order, event)
             if event.waits_at or not event.excludes:  # the units cannot wait at a warehouse that is now excluded
-                order = _keep_places(order, event)
-            return _recount(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
+                order = _keep_queue_positions(order, event)
+            return _update_cache(replace(order, assignments=kept, planned_at=None, delays_parcels=event.delays_parcels))
         case events.AssignmentExtended():
-            return _recount(_apply_extension(order, event))
+            return _update_cache(_apply_extension(order, event))
         case events.OrderClosed() | events.OutcomeCorrected():
             return replace(order, closed=event.outcome)
         case _:
             assert_never(event)
 
 
-def _recount(order: Order) -> Order:
-    """Refresh the cached open and unplanned units, which rarely change but are read by every decision."""
-    remaining = _remaining_units(order, ())
+def _update_cache(order: Order) -> Order:
+    """Refresh the cached open and unplanned units, which every decision reads, and `awaits_added_units`."""
+    remaining = _remaining_units(order, backorders=())
     unplanned = _remaining_units(order, order.backorders) if order.backorders else remaining
     awaits = order.awaits_added_units and bool(unplanned)
     return replace(order, open_units=remaining, unplanned_units=unplanned, awaits_added_units=awaits)
@@ -220,14 +219,14 @@ def _remaining_units(order: Order, backorders: Sequence[events.Backorder]) -> tu
     """Return the ordered units that are not assigned, cancelled or in `backorders`."""
     if order.placed is None:
         return ()
-    excluded = [*assigned_units(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
-    if not excluded:
+    covered = [*assigned_units(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
+    if not covered:
         return tuple([Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in order.placed.lines])
-    excluded_by_line = by_line(excluded)
+    covered_by_line = by_line(covered)
     return tuple(
-        Units(line=line.number, sku=line.sku, quantity=line.quantity - excluded_by_line[line.number])
+        Units(line=line.number, sku=line.sku, quantity=line.quantity - covered_by_line[line.number])
         for line in order.placed.lines
-        if line.quantity > excluded_by_line[line.number]
+        if line.quantity > covered_by_line[line.number]
     )
 
 
@@ -265,7 +264,7 @@ def _apply_cancellation(order: Order, event: events.LinesCancelled) -> Order:
     if order.cancelling_units:
         partial_cancellations = {**partial_cancellations, order.cancellations + 1: event.units}
     return replace(
-        _end_plans(order, event),
+        _reduce_plans(order, event),
         cancelling=None,
         cancelling_units=(),
         cancel_reasons=(*order.cancel_reasons, event.reason),
@@ -284,9 +283,9 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
     adds_after_allocation = bool(event.lines and order.plans)
     must_wait_for_added = adds_after_allocation and placed.policy is events.ShippingPolicy.COMPLETE
     increase = event.total.amount - placed.total.amount
-    order = _end_plans(order, event)
+    order = _reduce_plans(order, event)
     cancelled = order.cancelled + event.units
-    order = _end_edit(order, status="applied", increase=increase, applied_at=event.at, cancelled_after=cancelled)
+    order = _finish_edit(order, status="applied", increase=increase, applied_at=event.at, cancelled_after=cancelled)
     return replace(
         order,
         placed=replace(
@@ -306,8 +305,7 @@ def _apply_edit(order: Order, event: events.OrderEdited) -> Order:
     )
 
 
-def _end_edit(order: Order, **outcome: object) -> Order:
-    """Record the outcome of the latest edit."""
+def _finish_edit(order: Order, **outcome: object) -> Order:
     edits = list(order.edits)
     if edits:
         edits[-1] = replace(edits[-1], **outcome)
@@ -315,7 +313,7 @@ def _end_edit(order: Order, **outcome: object) -> Order:
 
 
 def _apply_extension(order: Order, event: events.AssignmentExtended) -> Order:
-    order = _end_plans(order, event)
+    order = _reduce_plans(order, event)
     added = event.added
     assignments = {assignment.fulfillment_id: assignment for assignment in order.assignments}
     before = assignments[added.fulfillment_id].units if added.fulfillment_id in assignments else ()
@@ -324,7 +322,7 @@ def _apply_extension(order: Order, event: events.AssignmentExtended) -> Order:
     return replace(order, assignments=tuple(assignments.values()), cancelled=cancelled)
 
 
-def _end_plans(order: Order, event: events.LinesCancelled | events.AssignmentExtended | events.OrderEdited) -> Order:
+def _reduce_plans(order: Order, event: events.LinesCancelled | events.AssignmentExtended | events.OrderEdited) -> Order:
     """Drop or reduce the parcels and backorders from which the event takes units."""
     reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
     kept = [item for item in order.assignments if item.fulfillment_id not in event.stood_down]
@@ -336,20 +334,20 @@ def _end_plans(order: Order, event: events.LinesCancelled | events.AssignmentExt
     )
 
 
-def _keep_places(order: Order, event: events.AssignmentReduced) -> Order:
-    """Give the lines that lost units a queue position. An order waits for a SKU at only one warehouse."""
+def _keep_queue_positions(order: Order, event: events.AssignmentReduced) -> Order:
+    """Queue the lines that lost units, as backorders of quantity 0. An order waits for a SKU at only one warehouse."""
     origin = next((item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id), "")
-    homes = {item.units.sku: item.warehouse for item in order.backorders}
-    queued = {item.units.line for item in order.backorders}
-    places = [
-        events.Backorder(warehouse=homes.get(units.sku, event.waits_at or origin), units=replace(units, quantity=0))
+    queue_of = {item.units.sku: item.warehouse for item in order.backorders}
+    queued_lines = {item.units.line for item in order.backorders}
+    positions = [
+        events.Backorder(warehouse=queue_of.get(units.sku, event.waits_at or origin), units=replace(units, quantity=0))
         for units in event.units
-        if units.line not in queued
+        if units.line not in queued_lines
     ]
-    return replace(order, backorders=(*order.backorders, *places))
+    return replace(order, backorders=(*order.backorders, *positions))
 
 
-def _exclude(order: Order, event: events.AssignmentReduced) -> Order:
+def _exclude_warehouse(order: Order, event: events.AssignmentReduced) -> Order:
     """Make later allocations avoid the parcel's warehouse, or only these SKUs there."""
     warehouses = [item.warehouse for item in order.assignments if item.fulfillment_id == event.fulfillment_id]
     skus = [units.sku for units in event.units] if event.excludes == "skus" else [""]

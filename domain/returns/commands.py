@@ -40,7 +40,6 @@ class ReturnCommand(Struct, frozen=True, kw_only=True):
 
 
 def decide(command: ReturnCommand, returns: Returns) -> Events:
-    """Apply the command's rule."""
     return command.decide(returns)
 
 
@@ -66,9 +65,9 @@ class Open(ReturnCommand, frozen=True, kw_only=True):
             available = self.available[units.line]
             if units.quantity <= available:
                 continue
-            taken = sum(item.reserved()[units.line] for item in returns.billed().values())
-            if units.quantity <= available + taken:
-                cause = f"{taken} unit(s) are already returned, refunded or replaced, or are in an open return"
+            in_returns = sum(item.reserved()[units.line] for item in returns.billed().values())
+            if units.quantity <= available + in_returns:
+                cause = f"{in_returns} unit(s) are already returned, refunded or replaced, or are in an open return"
             else:
                 cause = f"A unit cannot be returned if it is {ineligible}"
             raise CommandRefused(
@@ -124,7 +123,7 @@ class Receive(ReturnCommand, frozen=True, kw_only=True):
     def decide(self, returns: Returns) -> Events:
         item = returns.require(self.number)
         arrived = by_line(self.restocked + self.written_off)
-        if not arrived and item.received() == by_line(item.opened.units):
+        if not arrived and item.received() == by_line(item.opened.units):  # a repeated receipt of everything
             return []
         outstanding = item.outstanding()
         is_approved = item.status in {ReturnStatus.APPROVED, ReturnStatus.RECEIVED}

@@ -50,7 +50,7 @@ class EarlierRefunds(StrEnum):
 class ReturnRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """A customer wants to send units back to `warehouse`. `late` means that staff overrode the return window.
 
-    `unbilled` units shipped with `SentAnyway`. The customer has not paid for them, so the return refunds nothing.
+    `unbilled` means that the units shipped by mistake (`SentAnyway`) and were not charged, so nothing is refunded.
     """
 
     SCHEMA = 2

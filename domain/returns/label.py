@@ -109,7 +109,6 @@ class ReturnLabel(Struct, frozen=True, kw_only=True):
 
 
 def evolve_label(label: ReturnLabel, event: LabelEvent) -> ReturnLabel:
-    """Return the state after applying `event`."""
     match event:
         case ReturnLabelRequested():
             return replace(label, requested=True, error="")

@@ -38,7 +38,6 @@ class Return(Struct, frozen=True, kw_only=True):
 
     @property
     def claim(self) -> events.ClaimOpened | None:
-        """The opening event if this is a claim, otherwise None."""
         return self.opened if isinstance(self.opened, events.ClaimOpened) else None
 
     @property
@@ -97,7 +96,7 @@ class Returns(Struct, frozen=True, kw_only=True):
 
     by_number: Mapping[int, Return] = field(default_factory=dict)
     credits: tuple[events.ReturnCredited, ...] = ()
-    link: events.ReplacementLinked | None = None
+    link: events.ReplacementLinked | None = None  # names the return for which this order is the replacement
 
     def require(self, number: int) -> Return:
         """Look up a return. Raises `CommandRefused` if it does not exist."""
@@ -109,7 +108,7 @@ class Returns(Struct, frozen=True, kw_only=True):
         return len(self.by_number) + 1
 
     def billed(self) -> dict[int, Return]:
-        """Return the returns and claims for goods that the order had shipped as planned."""
+        """Return the returns and claims by number, except those of goods that shipped by mistake and were not paid."""
         return {number: item for number, item in self.by_number.items() if not item.is_unbilled()}
 
     def settlements(self) -> list[events.ReturnSettled]:
@@ -124,7 +123,7 @@ class Returns(Struct, frozen=True, kw_only=True):
         return by_line(units for claim in claims for units in claim.units)
 
     def replaced(self, order_id: str) -> Counter[int]:
-        """Return the quantities of this order that were replaced, unless their replacement was refunded later."""
+        """Return the quantities that were replaced, less replacements refunded later. `order_id` is this order's."""
         replaced: list[Units] = []
         for settled in self.settlements():
             if settled.replacement_id:

@@ -23,20 +23,20 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
     if not parcels:
         return
     lines = {line.number: line for line in view.placed.lines}
-    refunded = earlier_refunds.refunded_by_line(view)
-    # Money that the customer got back without a list of goods. It covers parcels in order, as far as it goes.
-    credit = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
+    refunded_units = earlier_refunds.refunded_by_line(view)
+    # Refunds that name no goods, and what external refunds and lost disputes took back. They cover the first parcels.
+    money_back = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, parcel in parcels.items():
         claimable = eligibility.claimable_units(view, number)
-        # A return that was approved while the parcel was in transit can wait for goods that the customer never got.
+        # Also count the units in approved returns, which can be waiting for goods that the customer never got.
         unresolved = eligibility.unclaimed_units(view, number) & sum(approved.values(), claimable)
-        units = unresolved - refunded
-        refunded -= unresolved
+        units = unresolved - refunded_units
+        refunded_units -= unresolved
         value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
-        is_refunded_by_amount = credit and credit >= value
+        is_refunded_by_amount = money_back and money_back >= value
         if not units or is_refunded_by_amount:
-            credit -= value
+            money_back -= value
             continue
         if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
             advice = f"Return {blocking[-1]} includes its goods. Cancel that return, then return to this item."

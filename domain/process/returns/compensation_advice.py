@@ -1,6 +1,10 @@
 """Advise how to give a customer money or replacement goods, without compensating the customer twice.
 
 A dispute, an earlier refund or a refund whose outcome is unknown can already have returned the money.
+
+Advice is a text (`words`) and alternative actions, with the recommended one first. An action with `when` takes
+precedence if the operator finds that condition true. If `view.is_erased`, the text omits replacements, and
+`actions.after_erasure` later removes their actions. Only a replacement order has a `view.returns.link`.
 """
 
 from collections import Counter
@@ -32,10 +36,10 @@ def for_parcel(view: OrderView, parcel: int, quantities: Counter[int]) -> Advice
     refund = Action(ActionName.REFUND_PARCEL, view.order_id, parcel=parcel, units=units)
     reship = replace(refund, name=ActionName.RESHIP_PARCEL)
     words = "Refund it." if view.is_erased else "Refund or reship it."
-    is_paid = not quantities - refundable_units(view)  # no unit is left once the refundable ones are subtracted
+    is_refundable = not quantities - refundable_units(view)  # all units are captured and not yet compensated
     # Only a claim, not a plain refund, can use the payment of a replaced order or allow for an earlier refund.
     needs_claim = view.returns.link or earlier_refunds.unitemized(view) or earlier_refunds.refunded_in_shop(view)
-    if is_paid and not needs_claim:
+    if is_refundable and not needs_claim:
         if earlier_refunds.refunded_by_line(view) & quantities:  # that refund was for other units of these lines
             reship = replace(reship, earlier_refunds=EarlierRefunds.IGNORE)
         refund = replace(reship, name=ActionName.REFUND_UNITS, reason=view.fulfillments[parcel].undelivered or "")
@@ -56,13 +60,14 @@ def _with_restocking(
     parcel = view.fulfillments[number]
     if parcel.undelivered != "returned" or parcel.is_untracked() or charged_but_lacking(view, number):
         return words, actions  # no goods are back, their stock is not counted, or the box lacked some of them
+    advises_waiting = actions[0].name is ActionName.SHOW_ORDER
     offers = []
     for action in actions:
         if action.name is ActionName.DISMISS:
             offers.append(Action(ActionName.CLOSE_PARCEL, view.order_id, parcel=number, units=units, when=action.when))
         elif action.name is ActionName.REFUND_UNITS:
             offers.append(replace(action, name=ActionName.REFUND_PARCEL, reason=""))
-        elif action.when or actions[0].name is not ActionName.SHOW_ORDER:  # advice to wait keeps its precedence
+        elif action.when or not advises_waiting:  # a variant gains a condition, and would override the advice to wait
             offers.append(action)
     if not offers:
         return words, actions
@@ -72,34 +77,34 @@ def _with_restocking(
 
 
 def _precedence(action: Action) -> tuple[bool, bool, bool]:
-    """Keep the recommended action first, and put each condition before the less specific ones."""
+    """Sort by condition: none, then one combined with restocking, then any other, and `GOODS_ARE_BACK` last."""
     return action.when is not None, action.when is Condition.GOODS_ARE_BACK, not action.restock
 
 
 def for_check(view: OrderView, words: str, actions: tuple[Action, ...]) -> Advice:  # noqa: PLR0911 - one case per state
-    """Adapt a check's claims for units that the parcel lacked to the state of the payment and to earlier refunds."""
-    claims = {action.name: action for action in actions if action.reason == "lost"}
+    """Restrict advice that offers to refund or reship units that a parcel lacked, so that it cannot pay twice."""
+    claims = {action.name: action for action in actions if action.reason == "lost"}  # that refund and that reshipment
     if not claims:
         return words, actions
     refund = claims[ActionName.REFUND_PARCEL]
     others = [action for action in actions if action not in claims.values()]
     show = Action(ActionName.SHOW_ORDER, view.order_id, when=refund.when)
 
-    def instead(action: Action) -> tuple[Action, ...]:
-        """Return the actions with this one in place of the claims. Without a condition, it is the recommended one."""
+    def in_place_of_claims(action: Action) -> tuple[Action, ...]:
+        """Return the other actions and this one, which is the recommended one unless it has a condition."""
         return (*others, action) if action.when else (action, *others)
 
     if wait := wait_for_payment(view):
-        return f"{words} {wait[0]}", instead(show)
+        return f"{words} {wait[0]}", in_place_of_claims(show)
     is_captured = _is_captured(view, by_line(refund.units))
     if earlier_refunds.unitemized(view) or earlier_refunds.refunded_by_line(view) & by_line(refund.units):
         if not is_captured:
-            return f"{words} First check that the earlier refund was not for these units.", instead(show)
-        return f"{words} {_DEDUCT}", instead(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
+            return f"{words} First check that the earlier refund was not for these units.", in_place_of_claims(show)
+        return f"{words} {_DEDUCT}", in_place_of_claims(replace(refund, earlier_refunds=EarlierRefunds.DEDUCT))
     if earlier_refunds.refunded_in_shop(view):
-        return f"{words} {_CHECK_SHOP}", instead(show)
+        return f"{words} {_CHECK_SHOP}", in_place_of_claims(show)
     if not is_captured:
-        return f"{words} {_NOT_CAPTURED}", instead(claims[ActionName.RESHIP_PARCEL])
+        return f"{words} {_NOT_CAPTURED}", in_place_of_claims(claims[ActionName.RESHIP_PARCEL])
     return words, actions
 
 
@@ -142,7 +147,7 @@ def _refund_or_replace(  # noqa: PLR0911 - one case per state
         return f"{words} {_DEDUCT}", (deduct, refund_in_full, resend_in_full)
     if earlier_refunds.refunded_in_shop(view):
         return f"{words} {_CHECK_SHOP}", (show, refund_in_full, resend_in_full)
-    if view.returns.link:  # only staff can tell whether the original goods were captured
+    if view.returns.link:  # only staff can tell whether the original order's goods were captured
         return words, (refund, resend, replace(close, when=Condition.NOT_CAPTURED))
     return words, (refund, resend)
 

@@ -2,6 +2,9 @@
 
 A customer may return goods that were already refunded. An operator can then deduct the earlier refund from the refund
 for the return, so that the shop does not pay twice.
+
+A worker makes an "automatic" refund, as for cancelled goods. An "external" refund is made directly at the payment
+provider, and an "outside" refund pays back money that was paid elsewhere. A "credit" is the refund for a return.
 """
 
 from collections import Counter
@@ -22,7 +25,7 @@ def refunded_by_line(view: OrderView) -> Counter[int]:
 
 
 def refunded_by_amount(view: OrderView) -> int:
-    """Return the minor units that were refunded without naming lines or shipping, or in a connected shop."""
+    """Return the minor units refunded without naming lines or shipping, or in the shop, that no return has deducted."""
     gateway = [r.amount() for r in view.payment.refunds.values() if not (r.units or r.shipping or r.automatic)]
     outside = [r.amount.amount for r in view.process.outside_refunds if not (r.units or r.shipping)]
     repaid = view.process.settled.get("external_refund", 0)  # failed at the provider, then paid another way
@@ -34,9 +37,10 @@ def refunded_at_provider(view: OrderView) -> int:
     """Return the minor units of external refunds and lost disputes that no cancellation or overpayment explains."""
     value = value_not_cancelled(view)
     automatic = sum(refund.amount() for refund in view.payment.refunds.values() if refund.automatic)
-    # Money that pays for no goods and has no automatic refund is what an external refund returns first.
-    excess = balance(view).received - view.payment.returned_credit(value.currency) - value.amount - automatic
-    return max(0, unexplained_external_refunds(view, value.currency) - max(0, excess))
+    refunded_rejected_payments = view.payment.returned_credit(value.currency)
+    # An external refund counts first against the money that pays for no goods and has not gone back in another way.
+    overpaid = balance(view).received - refunded_rejected_payments - value.amount - automatic
+    return max(0, unexplained_external_refunds(view, value.currency) - max(0, overpaid))
 
 
 def unitemized(view: OrderView) -> int:

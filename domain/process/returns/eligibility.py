@@ -1,6 +1,7 @@
 """Calculate how many units of each order line a customer can still return, or report as lost or damaged.
 
 Such a report is a "claim". Each claim and return reserves its units, so that none is compensated twice.
+Quantities are `Counter`s by line number, so `&` takes the smaller quantity of each line and `-` stops at 0.
 """
 
 from collections import Counter
@@ -15,8 +16,8 @@ from orderwright.domain.values import Units, by_line
 
 
 def shipped_parcels(view: OrderView) -> dict[int, Fulfillment]:
-    """Return the physical parcels that were handed over, by number."""
-    return {n: p for n, p in sorted(view.fulfillments.items()) if p.handed_over and p.created and p.created.warehouse}
+    """Return the shipped parcels by number, without the digital ones, which have no warehouse."""
+    return {n: parcel for n, parcel in sorted(view.fulfillments.items()) if parcel.handed_over and parcel.warehouse()}
 
 
 def shipped_units(view: OrderView) -> Counter[int]:
@@ -56,21 +57,22 @@ def unbilled_units(view: OrderView) -> Counter[int]:
 def units_within_window(view: OrderView, window: timedelta, now: datetime) -> Counter[int]:
     """Return the returnable units whose return window is open. Each parcel's window starts at its delivery.
 
-    An earlier return counts against the oldest parcels that it was allowed to come from.
+    A return does not name its parcels, so each earlier one counts against the oldest parcels whose window was open when
+    it was requested. If staff overrode the window (`late`), it counts against the oldest of all.
     """
     parcels = [(p.delivered_at or now, n) for n, p in shipped_parcels(view).items() if not p.undelivered]
-    earlier = [(item.opened, item.reserved()) for item in view.returns.billed().values()]
-    recent = Counter[int]()
+    earlier_returns = [(item.opened, item.reserved()) for item in view.returns.billed().values()]
+    within_window = Counter[int]()
     for delivered_at, number in sorted(parcels):
         units = unclaimed_units(view, number)
-        for opened, unassigned in earlier:
+        for opened, unmatched in earlier_returns:
             if isinstance(opened, ReturnRequested) and (opened.late or opened.at - delivered_at <= window):
-                taken = units & unassigned
+                taken = units & unmatched
                 units -= taken
-                unassigned.subtract(taken)
+                unmatched.subtract(taken)
         if now - delivered_at <= window:
-            recent += units
-    return returnable_units(view) & recent
+            within_window += units
+    return returnable_units(view) & within_window
 
 
 def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[int, datetime]:
@@ -82,7 +84,7 @@ def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[
     deadlines = dict[int, datetime]()
     ends = {p.delivered_at + window for p in shipped_parcels(view).values() if p.delivered_at}
     for end in sorted(end for end in ends if end >= now):
-        if len(deadlines) < len(returnable):
+        if len(deadlines) < len(returnable):  # some line has no deadline yet
             expired = returnable - units_within_window(view, window, end + timedelta.resolution)
             deadlines = dict.fromkeys(expired, end) | deadlines  # a line keeps its earliest deadline
     return deadlines
@@ -90,20 +92,21 @@ def return_deadlines(view: OrderView, window: timedelta, now: datetime) -> dict[
 
 def cancelled_replacement_units(view: OrderView) -> Counter[int]:
     """Return the cancelled units of a replacement order that were neither compensated nor shipped anyway."""
-    if not view.returns.link:
+    if not view.returns.link:  # not a replacement order
         return Counter()
     shipped = [units for part in cancelled_surplus(view).values() for units in part]
     for parcel in view.fulfillments.values():
-        if parcel.sent_anyway and not (parcel.sent or parcel.undelivered):  # earlier versions recorded no surplus
+        shipped_without_unit_list = parcel.sent_anyway and not parcel.sent  # earlier releases recorded no surplus
+        if shipped_without_unit_list and not parcel.undelivered:
             shipped += parcel.shipped_units()
-    return by_line(view.order.cancelled) - by_line(shipped) - view.returns.claimed(None)
+    return by_line(view.order.cancelled) - by_line(shipped) - view.returns.claimed(parcel=None)
 
 
 def origin_warehouse(view: OrderView, quantities: Counter[int]) -> str:
     """Return the warehouse of the parcel that contained most of these units, or an empty string."""
-    shipped = [p for _, p in sorted(view.fulfillments.items()) if p.has_left() and p.created and p.created.warehouse]
+    shipped = [parcel for _, parcel in sorted(view.fulfillments.items()) if parcel.has_left() and parcel.warehouse()]
     parcel = max(shipped, key=lambda p: (by_line(p.shipped_units()) & quantities).total(), default=None)
-    return parcel.created.warehouse if parcel and parcel.created else ""
+    return parcel.warehouse() if parcel else ""
 
 
 def units_of(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
@@ -115,7 +118,6 @@ def units_of(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
 
 
 def unclaimed_units(view: OrderView, parcel: int) -> Counter[int]:
-    """Return the units of a parcel that are in no claim."""
     return by_line(view.fulfillments[parcel].units) - view.returns.claimed(parcel)
 
 

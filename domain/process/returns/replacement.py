@@ -26,7 +26,7 @@ from orderwright.domain.values import Money, OrderLine, Units, by_line
 
 
 class Replacement(Struct, frozen=True, kw_only=True):
-    """The order to create. `view` is the current state under its ID, and `skus` the exchanged SKUs by line number.
+    """The order to create. `view` is empty unless its ID is taken. `skus` has the SKUs to send instead, by line number.
 
     `recipes` has the current recipes of those SKUs and of the order's own. `names` has the names of new SKUs.
     """
@@ -48,8 +48,8 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         raise CommandRefused(f"order {decode_id(order_id)} already exists; choose another ID", field="replacement_id")
     first_free_number = max(*original.lines_by_number(), *paid.placed.lines_by_number()) + 1
     lines, bundles = _lines(original, settled.units, new, first_free_number)
-    # Complete bundles with additional parts become ordinary lines, which must not ship without each other.
-    has_unmarked_bundle = any(b.whole_in(quantities) and not _is_whole(b, settled.units) for b in original.bundles)
+    # If loose components accompany a complete bundle, all become ordinary lines. They must still ship together.
+    splits_bundle = any(b.whole_in(quantities) and not _has_only_whole(b, settled.units) for b in original.bundles)
     free = Money(amount=0, currency=original.total.currency)
     placed = replace(
         original,
@@ -59,7 +59,7 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
         country=new.country,
         lines=lines,
         bundles=bundles,
-        policy=ShippingPolicy.COMPLETE if has_unmarked_bundle else original.policy,
+        policy=ShippingPolicy.COMPLETE if splits_bundle else original.policy,
         shipping=free,
         total=free,
         tax=0,
@@ -87,11 +87,9 @@ def place_replacement(view: OrderView, paid: OrderView, settled: ReturnSettled, 
 
 def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) -> Counter[int]:
     """Return the quantities of `paid` that these units of `view` stand for. Raises `CommandRefused`."""
-    placed = view.placed
-    original = paid.placed
-    lines = placed.lines_by_number()
-    paid_lines = original.lines_by_number()
-    ordered = as_ordered(placed.bundles, units)
+    lines = view.placed.lines_by_number()
+    paid_lines = paid.placed.lines_by_number()
+    ordered = as_ordered(view.placed.bundles, units)
     for item in ordered:
         if item.line not in paid_lines or paid_lines[item.line].bundle != lines[item.line].bundle:
             raise CommandRefused(
@@ -99,7 +97,7 @@ def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) ->
                 "of its own; replace it, or settle without a refund and refund an amount on order "
                 f"{decode_id(paid.order_id)}"
             )
-    return by_line(component_units(original.bundles, [(item.line, item.quantity) for item in ordered]))
+    return by_line(component_units(paid.placed.bundles, [(item.line, item.quantity) for item in ordered]))
 
 
 def _lines(
@@ -113,9 +111,9 @@ def _lines(
         for line in original.lines
         if quantities[line.number]
     }
-    kept = []
+    kept_bundles = []
     for bundle in original.bundles:
-        if not _is_whole(bundle, units):
+        if not _has_only_whole(bundle, units):
             continue
         sku = new.skus.get(bundle.line.number, bundle.line.sku)
         value = sum(values[n] for n in bundle.numbers())
@@ -124,10 +122,10 @@ def _lines(
             parts = zip(bundle.components, bundle.numbers(), strict=True)
             recipe = tuple(replace(part, sku=lines[n].sku, name=lines[n].name) for part, n in parts)
             line = replace(line, discount=sum(lines[n].discount for n in bundle.numbers()))
-            kept.append(replace(bundle, line=line, components=recipe))
-        else:
+            kept_bundles.append(replace(bundle, line=line, components=recipe))
+        else:  # one line with the new SKU replaces the components; `expand_lines` splits it if it is a bundle too
             lines = {n: other for n, other in lines.items() if n not in bundle.numbers()} | {line.number: line}
-    if unknown := new.skus.keys() - lines.keys() - {bundle.line.number for bundle in kept}:
+    if unknown := new.skus.keys() - lines.keys() - {bundle.line.number for bundle in kept_bundles}:
         raise CommandRefused(
             f"order line {min(unknown)} cannot be exchanged, because it is not among the returned units", field="skus"
         )
@@ -137,11 +135,11 @@ def _lines(
             f"{decode_id(nested[0].sku)}; choose another SKU",
             field="skus",
         )
-    expanded, added = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first_free_number)
-    return expanded, (*kept, *added)
+    expanded, new_bundles = expand_lines([lines[number] for number in sorted(lines)], new.recipes, first_free_number)
+    return expanded, (*kept_bundles, *new_bundles)
 
 
-def _is_whole(bundle: BundleLine, units: Sequence[Units]) -> bool:
+def _has_only_whole(bundle: BundleLine, units: Sequence[Units]) -> bool:
     """Return whether the units contain at least one such bundle, and no additional part of it."""
     return bool(bundle.whole_in(by_line(units))) and not loose_components([bundle], units)
 

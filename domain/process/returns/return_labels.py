@@ -36,8 +36,9 @@ def begin_return_label(view: OrderView, key: JobKey, context: Context) -> StepRe
             address=call.address,
             is_return=True,
         )
-    since = call.at if label.purchased or context.policy.label_keys_expire else None
-    return external_call(() if label.open else _record(view, call), request, since, context)
+    since = call.at if label.purchased or context.policy.label_keys_expire else None  # None: the key never expires
+    intent = () if label.open else _record(view, call)  # an open call is already recorded, and is looked up first
+    return external_call(intent, request, since, context)
 
 
 def conclude_return_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:

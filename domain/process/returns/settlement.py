@@ -35,7 +35,7 @@ from orderwright.domain.values import Units, by_line
 
 
 class Terms(Struct, frozen=True, kw_only=True):
-    """An operator's settlement. `fee` (in minor units) and `shipping` apply to a refund.
+    """An operator's settlement. A refund is reduced by `fee` (in minor units), and includes the shipping if `shipping`.
 
     `request_id` identifies a request that has an idempotency key, so that its repetition after a restore is recognized.
     """
@@ -43,7 +43,7 @@ class Terms(Struct, frozen=True, kw_only=True):
     resolution: Resolution
     fee: int = 0
     shipping: bool = False
-    earlier_refunds: EarlierRefunds | None = None
+    earlier_refunds: EarlierRefunds | None = None  # without a choice, an earlier refund makes `settle` refuse
     replacement: Replacement | None = None
     request_id: str = ""
     by: str
@@ -67,7 +67,7 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
         note=terms.note,
         at=terms.at,
     )
-    changes = on_returns(view, returns.Settle(settled=settled))
+    changes = on_returns(view, returns.Settle(settled=settled))  # validates the request; empty if it is a repetition
     if not changes or terms.resolution is Resolution.NONE:
         return changes
     _require_known_payment(paid)
@@ -114,8 +114,8 @@ def _covered_by_earlier_refunds(
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
     units = refunded_by_line(view) & quantities
-    amount = unitemized(paid)
-    in_shop = refunded_in_shop(paid)
+    amount = unitemized(paid)  # refunded without naming goods
+    in_shop = refunded_in_shop(paid)  # a change in the shop that suggests a refund of an unknown amount
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
             f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop already "
@@ -139,7 +139,6 @@ def _covered_by_earlier_refunds(
 
 
 def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
-    """Refuse units that are already refunded or replaced."""
     if view.returns.link:  # only returns can compensate the units of a replacement order, and they reserve them
         return
     uncompensated = shipped_units(view) - refunds.refunded_units(view) - view.returns.replaced(view.order_id)
@@ -153,7 +152,7 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
-    amount = unitemized(paid)
+    amount = unitemized(paid)  # refunded without naming goods
     fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
     not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
     # A refund that names no goods certainly covers these only if it covers all the shipped goods that remain.
@@ -216,14 +215,14 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
     changes: Changes = ((stream, (credit,)),)
     if not credit.amount.amount:
         return changes
-    paid = extend(paid, stream, [credit])  # makes replaced units refundable again
+    paid = extend(paid, stream, [credit])  # if a replacement is refunded, this makes the original units refundable
     if unpaid := quantities - refunds.refundable_units(paid):
         raise CommandRefused(
             f"no payment was captured for {format_units(units_of(paid, unpaid))}, so there is nothing to "
             "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
             "off, settle without a refund"
         )
-    limit = refund_limit(paid) + non_gateway_refunds.refundable(paid)
+    limit = refund_limit(paid) + non_gateway_refunds.refundable(paid)  # at the gateway, and paid elsewhere
     if credit.amount.amount > limit:
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(paid.money(limit))} of "
