@@ -46,9 +46,10 @@ class CustomStepStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
 
 
 class CustomStepReturned(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """The call of a custom step ended. The outcome `unknown` means that the step had ended before the call succeeded.
+    """The call of a custom step ended. `note` is its data as JSON. `reason` explains a refusal without personal data.
 
-    `reason` explains a refusal, without personal data. `note` holds the step's data as JSON.
+    The outcome `unknown` means that the worker stopped calling without a result, because the run had already ended,
+    for example by a signal, or because an operator skipped its undo.
     """
 
     name: str

@@ -15,8 +15,8 @@ class PlannedStep(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=Fals
 
     name: str
     before: Point
-    has_run: bool = False
+    has_run: bool = False  # it has code to call; otherwise it only waits for a signal
     has_undo: bool = False
-    personal_data: bool = False
+    personal_data: bool = False  # it receives the customer's data, so an address change repeats it
     timeout_s: int | None = None
     on_timeout: TimeoutAction = "hold"

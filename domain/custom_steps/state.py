@@ -51,7 +51,6 @@ class CustomSteps(Struct, frozen=True, kw_only=True):
 
 
 def evolve(steps: CustomSteps, event: events.CustomStepEvent) -> CustomSteps:
-    """Return the state after applying `event`."""
     if isinstance(event, events.CustomStepsPlanned):
         return replace(steps, planned=steps.planned + event.steps)
     run = _evolve_run(steps.run(event.name, event.parcel), event)

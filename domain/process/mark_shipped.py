@@ -1,6 +1,9 @@
 """Apply an operator's report that a parcel was shipped, in whole or in part, or a correction of that report.
 
-It asks the process manager whether the order is blocked, so it cannot be part of `shipping/`, which the manager uses.
+An edit, a cancellation or a write-off can change a parcel after staff have packed it. A report may therefore name units
+that were removed from the parcel, omit units that were added, or concern a cancelled (`stood_down`) parcel.
+
+This module asks the process manager whether the order is blocked, so it cannot be in `shipping/`, which that imports.
 """
 
 from collections.abc import Sequence
@@ -50,11 +53,11 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
     parcel = require_parcel(view, number)
     bundles = view.placed.bundles
     units = with_current_lines(view, number, units)
-    units = units_in(parcel.reportable_units(), units)
+    units = units_in(parcel.reportable_units(), units)  # refuses units that the parcel has never had
     left_out = _additions_left_out(view, number, units)
     units = add_units(units, left_out)
 
-    allowed_alone = common_units(loose_components(bundles, units), _removed_alone(view, number))
+    allowed_alone = common_units(loose_components(bundles, units), _removed_components(view, number))
     advice = ". If a part was left out, reship or refund that part afterward"
     require_whole(bundles, subtract_units(units, allowed_alone), advice)
 
@@ -69,15 +72,15 @@ def report_shipment(  # noqa: PLR0913 - one argument per report field
         after(view, changes), number, context, by=by, tracking=tracking, carrier=carrier, units=units
     )
 
-    claimed = units_of(view, view.returns.claimed(number))
+    claimed = units_of(view, view.returns.claimed(number))  # a claim already covers these, so they need no check
     changes += request_check(view, number, "addition", subtract_units(left_out, claimed), context)
-    return changes + _name_carrier(after(view, changes), number, context, by=by, carrier=carrier)
+    return changes + _record_other_carrier(after(view, changes), number, context, by=by, carrier=carrier)
 
 
 def with_current_lines(view: OrderView, number: int, units: Sequence[Units]) -> Sequence[Units]:
-    """Translate the lines of a report that an edit has replaced by the same SKU, as on an older packing slip."""
+    """Update a report's line numbers, as from an older packing slip, if an edit moved the same SKU to a new line."""
     parcel = view.fulfillments[number]
-    origins = editing.origins(view.placed)
+    origins = editing.origins(view.placed)  # for each line, the ordered line that it replaces or belongs to
     contents = () if parcel.stood_down else parcel.units
     claimed = units_of(view, view.returns.claimed(number))  # staff have found that the box lacked these
     # Prefer a line of the current contents that has the same origin. Then accept any line that the parcel has had.
@@ -100,7 +103,7 @@ def correct_tracking(
     if not has_other_tracking(parcel, tracking, carrier):
         return ()
     shown = parcel.as_shipped()
-    has_number = shown.tracking and shown.is_numbered
+    has_number = shown.tracking and shown.is_numbered  # a real tracking number
     if not (tracking or has_number):
         raise CommandRefused(f"parcel {number} has no tracking number, so you must enter one", field="tracking")
     corrected = fulfillments.TrackingCorrected(
@@ -117,7 +120,7 @@ def has_other_tracking(parcel: fulfillments.Fulfillment, tracking: str, carrier:
     return is_other_number or is_other_carrier
 
 
-def _removed_alone(view: OrderView, number: int) -> list[Units]:
+def _removed_components(view: OrderView, number: int) -> list[Units]:
     """Return the removed components that a box can hold without their bundle, because an edit split or completed it."""
     parcel = view.fulfillments[number]
     bundles = view.placed.bundles
@@ -145,7 +148,7 @@ def _additions_left_out(view: OrderView, number: int, units: Sequence[Units]) ->
     return common_units(omitted, added_units(parcel))
 
 
-def _name_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:
+def _record_other_carrier(view: OrderView, number: int, context: Context, *, by: str, carrier: str) -> Changes:
     """Record the carrier of a first report that kept the label's tracking number, if the label names another."""
     shown = view.fulfillments[number].as_shipped()
     if not (shown.tracking and has_other_tracking(shown, "", carrier)):
@@ -164,7 +167,7 @@ def _require_same_shipment(
             "example because the carrier scanned its label. If units were left out of the parcel, refund or "
             "reship those units"
         )
-    is_from_earlier_release = parcel.sent_anyway and not parcel.sent
+    is_from_earlier_release = parcel.sent_anyway and not parcel.sent  # it left although cancelled, with no units named
     if is_from_earlier_release and subtract_units(units, parcel.shipped_units()):
         raise CommandRefused(
             f"parcel {number} was recorded by an earlier version, which did not deduct its stock, so you cannot add "

@@ -4,6 +4,11 @@ An order starts with the steps that are cheap or easy to undo: risk assessment, 
 allocation. Shipping and payment capture follow.
 
 A job's ordinal is usually the number of earlier runs of its step plus one, so each new run gets a new `JobKey`.
+
+In the state, `open` is an external call that has no result yet, a `stood_down` parcel is cancelled, and a `lapsed`
+authorization must be replaced. `payment.remainder()` is authorized money that is neither captured nor voided.
+`order.to_plan()` returns the units that still need a parcel, and `order.waits()` says whether some are backordered.
+`blocks(view, point)` says whether a custom step must finish before that built-in step.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -58,9 +63,9 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
       release date.
     - If an order is on hold or a payment result is unknown, only parcels already with the carrier continue.
     - A cancellation waits for external calls in progress, then cancels the parcels that have not shipped.
-    - Units that left unplanned replace unshipped units in the same way, before anything else ships or is cancelled.
-    - So does an edit. It takes any second payment after the parcels have stopped, and before it changes anything.
-      That payment waits for the risk check, for fraud holds and for the custom steps before `authorize`.
+    - If there is surplus, it replaces the same unshipped units after those calls, before any ships or is cancelled.
+    - An edit waits for those calls too. It takes any second payment after the parcels have stopped, before it changes
+      anything. That payment waits for the risk check, for fraud holds and for the custom steps before `authorize`.
     - The parcels of a `ship-complete` order wait while any of its units is missing.
     - An unfinished custom step stops the built-in step that it precedes, and all later ones.
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
@@ -90,15 +95,14 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     payment = view.payment
     recovery = view.process.recovery
     if recovery.requested_at:
-        check = _job(view, Step.RECOVER, 0, recovery.checks + 1)
+        check = _job(view, Step.RECOVER, ordinal=recovery.checks + 1)
         return frozenset([check, *(job for job in jobs if _stays_queued_during_recovery(view, job.key))])
     if payment.needs_sync():
-        sync = _job(view, Step.SYNC, 0, timing.sync_ordinal(view))
-        return frozenset([sync, *(job for job in jobs if not _waits_for_sync(view, job.key))])
-    if _held_before_first_read(view, policy):
-        return jobs | {_job(view, Step.SYNC, 0, timing.sync_ordinal(view))}
+        return frozenset([_sync_job(view), *(job for job in jobs if not _waits_for_sync(view, job.key))])
+    if _is_checkout_read_delayed(view, policy):
+        return jobs | {_sync_job(view)}
     if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
-        return jobs | {_job(view, Step.SYNC, 0, timing.sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
+        return jobs | {_sync_job(view, due=payment.synced_at + PENDING_REFUND_RECHECK)}
     return jobs
 
 
@@ -118,14 +122,14 @@ def _stays_queued_during_recovery(view: OrderView, key: JobKey) -> bool:
     return key.step in steps or is_open(view, key) or key[1:] in view.process.failed
 
 
-def _held_before_first_read(view: OrderView, policy: Policy) -> bool:
+def _is_checkout_read_delayed(view: OrderView, policy: Policy) -> bool:
     """Return whether a hold or a wait delays the first authorization, which would read the checkout payment."""
     order = view.order
     payment = view.payment
     if not policy.sync_payments or order.is_ending() or payment.authorizations or payment.synced_at:
         return False
     is_delayed = bool(order.holds) or (blocks(view, "authorize") and awaits_signal(view))
-    return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)
+    return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)  # the customer paid at checkout
 
 
 def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
@@ -145,6 +149,10 @@ def _waits_for_sync(view: OrderView, key: JobKey) -> bool:
 
 def _job(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredJob:
     return DesiredJob(JobKey(view.order_id, step, part, ordinal), due)
+
+
+def _sync_job(view: OrderView, due: datetime | None = None) -> DesiredJob:
+    return _job(view, Step.SYNC, ordinal=timing.sync_ordinal(view), due=due)
 
 
 def _warehouse_job(view: OrderView, step: Step, number: int, ordinal: int, due: datetime | None = None) -> DesiredJob:
@@ -180,12 +188,12 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
         if is_all_paid or (payment.lapsed and not handing_over):  # a departing parcel may still be captured
-            yield _job(view, Step.VOID, 0, payment.voids + 1)
+            yield _job(view, Step.VOID, ordinal=payment.voids + 1)
     elif is_all_paid and _has_money_to_return(view):
         if any(refunds_due(view)):  # approving a refund sends no void, so it gets its own ordinal
             yield _job(view, Step.VOID, REFUND_APPROVAL, len(payment.refunds) + 1)
         else:
-            yield _job(view, Step.VOID, 0, payment.voids + 1)
+            yield _job(view, Step.VOID, ordinal=payment.voids + 1)
 
 
 def _has_money_to_return(view: OrderView) -> bool:
@@ -231,7 +239,7 @@ def _order_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         accepted = sum(parcel.accepted is not None for parcel in view.fulfillments.values())
         yield from _cancellation_jobs(view, SURPLUS, accepted + 1)
     elif order.cancelling:  # each plan and each partial cancellation gives the next cancellation a new ordinal
-        yield from _cancellation_jobs(view, 0, order.plans + len(order.cancelled_lines) + 1)
+        yield from _cancellation_jobs(view, part=0, ordinal=order.plans + len(order.cancelled_lines) + 1)
     elif edits.payment_must_wait(view):
         yield from _jobs_before_surcharge(view, policy)
     elif order.editing:
@@ -261,7 +269,7 @@ def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJ
     if order.editing and order.editing.token.startswith(policy.paid_before):
         yield from _edit_jobs(view, order.editing.number)
     if order.risk is None and HoldReason.RECOVERY not in order.holds:
-        yield _job(view, Step.RISK, 0, order.changes + 1)
+        yield _job(view, Step.RISK, ordinal=order.changes + 1)
     if order.holds or blocks(view, "authorize"):
         yield from _hold_jobs(view)
 
@@ -297,7 +305,7 @@ def _reauthorization_jobs(view: OrderView) -> Iterator[DesiredJob]:
     """Yield a new authorization once the lapsed one is used up or voided, or its void was rejected."""
     payment = view.payment
     if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-        yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, timing.release_date(view))
+        yield _job(view, Step.AUTHORIZE, ordinal=payment.authorizations + 1, due=timing.release_date(view))
 
 
 def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -305,7 +313,7 @@ def _allocation_jobs(view: OrderView) -> Iterator[DesiredJob]:
     if view.order.is_incomplete() and _awaits_parcel_call(view):
         return
     checks = _final_label_checks(view, [number for number in view.fulfillments if awaits_reallocation(view, number)])
-    yield from checks or [_job(view, Step.ALLOCATE, 0, view.order.plans + 1, timing.release_date(view))]
+    yield from checks or [_job(view, Step.ALLOCATE, ordinal=view.order.plans + 1, due=timing.release_date(view))]
 
 
 def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -315,13 +323,13 @@ def _hold_jobs(view: OrderView) -> Iterator[DesiredJob]:
     may_have_shipped = HoldReason.RECOVERY in order.holds or unrecorded_parcels(view)
     for hold in order.holds.values():
         if hold.until is not None and not may_have_shipped:
-            yield _job(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
+            yield _job(view, Step.EXPIRE, ordinal=hold.ordinal, due=hold.until)
     yield from _backorder_pause_jobs(view)
 
 
 def _backorder_pause_jobs(view: OrderView) -> Iterator[DesiredJob]:
     if view.order.waits():
-        yield _job(view, Step.ALLOCATE, 0, view.order.plans + 1)
+        yield _job(view, Step.ALLOCATE, ordinal=view.order.plans + 1)
 
 
 def _needs_reauthorization(view: OrderView) -> bool:
@@ -339,7 +347,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     order = view.order
     payment = view.payment
     if order.risk is None and (view.has_unshipped_goods() or _was_never_assessed(view)):
-        yield _job(view, Step.RISK, 0, order.changes + 1)
+        yield _job(view, Step.RISK, ordinal=order.changes + 1)
     elif _needs_reauthorization(view) and not _step_delays_reauthorization(view):
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
@@ -350,11 +358,11 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     elif payment.authorized is None:
         if payment.open is None:
             due = timing.first_authorization_due(view, policy)
-            yield _job(view, Step.AUTHORIZE, 0, payment.authorizations + 1, due)
+            yield _job(view, Step.AUTHORIZE, ordinal=payment.authorizations + 1, due=due)
     elif order.planned_at is None or (order.unplanned() and not order.waits()):
         yield from _allocation_jobs(view)
     else:
-        yield _job(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
+        yield _job(view, Step.ALLOCATE, ordinal=order.plans + 1, due=order.planned_at + policy.backorder_recheck)
 
 
 def _step_delays_reauthorization(view: OrderView) -> bool:
@@ -368,12 +376,11 @@ def _was_never_assessed(view: OrderView) -> bool:
 
 
 def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
-    """Yield the next jobs for each fulfillment."""
     order = view.order
     is_payment_unknown = view.payment.open is not None and view.payment.open.unknown
     blocked = order.risk is None or is_payment_unknown or _stops_parcels(view) or _needs_reauthorization(view)
     for number, parcel in view.fulfillments.items():
-        if parcel.voidable_labels:
+        if parcel.voidable_labels:  # ask the carrier whether they were used or voided
             yield from (_job(view, Step.DELIVER, number, ordinal) for ordinal in poll_ordinals(view, number))
         if parcel.open:
             job_of = _warehouse_job if parcel.open in {"pick", "stand_down"} else _job
@@ -397,6 +404,7 @@ def _final_label_checks(view: OrderView, parcels: Iterable[int]) -> list[Desired
 
 
 def _final_label_check(view: OrderView, number: int) -> DesiredJob | None:
+    """Return the job that asks the carrier whether the parcel has left, if that must precede a change of the parcel."""
     ordinal = final_check_ordinal(view, number)
     return _job(view, Step.DELIVER, number, ordinal) if ordinal else None
 
@@ -407,7 +415,7 @@ def _dispatch_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJ
         return _warehouse_job(view, Step.PICK, number, parcel.picks + 1)
     if not parcel.tracking:
         return _job(view, Step.LABEL, number, parcel.labels + 1)
-    if parcel.address != view.order.address or parcel.voided or parcel.outdated:
+    if parcel.address != view.order.address or parcel.voided or parcel.outdated:  # the label must be replaced
         return _final_label_check(view, number) or _job(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
     if parcel.created is None or parcel.created.sender == "carrier":
         return _job(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
@@ -428,7 +436,7 @@ def _picking_job(view: OrderView, number: int, parcel: Fulfillment) -> DesiredJo
 
 def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     """Return whether the order's state, an address change or a voided label requires cancelling an active pick."""
-    if not parcel.picking or parcel.leaving:
+    if not parcel.picking or parcel.leaving:  # with `leaving`, the warehouse has already refused to cancel it
         return False
     if parcel.created and blocks(view, "dispatch", fulfillment_number(parcel.created.fulfillment_id)):
         return True
@@ -478,7 +486,7 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails += _return_emails(view)
     if view.order.edits:
         emails += _edit_emails(view)
-    for part, ordinal in _not_sent_by_shop(view, emails):
+    for part, ordinal in _without_shop_emails(view, emails):
         key = (Step.NOTIFY, part, ordinal)
         if key not in view.process.done and key not in view.process.failed:
             yield _job(view, *key)
@@ -491,13 +499,13 @@ def _ready_email(view: OrderView, parcel: Fulfillment) -> int:
     return ordinals.ready_email_ordinal(min(applied, times_prepared_again))
 
 
-def _not_sent_by_shop(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
+def _without_shop_emails(view: OrderView, emails: list[tuple[int, int]]) -> list[tuple[int, int]]:
     """If a connected shop emails the customer, keep only the emails about what the shop does not know."""
     read = view.process.shop.last_read
     if not (read and read.shop_sends_emails):
         return emails
-    own = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
-    return [(part, ordinal) for part, ordinal in emails if ordinals.parse_email(ordinal).template in own]
+    unknown_to_shop = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
+    return [(part, ordinal) for part, ordinal in emails if ordinals.parse_email(ordinal).template in unknown_to_shop]
 
 
 def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:

@@ -1,6 +1,7 @@
 """Explain to an operator why an order is on hold and what to do next.
 
-The explanations never quote staff notes, because a note may contain personal data.
+A hold's name is one that its holder chose (`is_named`), its reason (`OTHER`), or, if another hold already has that
+name, its reason with a number (`OTHER-2`). The explanations never quote staff notes, which may contain personal data.
 """
 
 from collections.abc import Iterable, Iterator
@@ -25,13 +26,13 @@ from orderwright.domain.process.shops.changes import conflict_hold_label
 
 
 def hold_label(hold: Hold) -> str:
-    """Return the hold's reason in words, after its name if staff or a business rule gave it one."""
+    """Return the hold in words. Its name precedes its reason if they differ, and a built-in name stands alone."""
     if hold.name in {STATUS_HOLD, *fraud_alerts.HOLD_NAMES.values()}:
         return hold.name.replace("-", " ")
     if hold.reason is HoldReason.SHOP_CHANGE and hold.name.startswith("shop-"):
         return conflict_hold_label(hold.name)
     reason = hold.reason.replace("_", " ").lower()
-    return reason if hold.name == hold.reason else f"{hold.name}: {reason}"
+    return reason if _is_identified_by_reason(hold) else f"{hold.name}: {reason}"
 
 
 def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case per reason
@@ -39,11 +40,11 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     payment = view.payment
     total = value_ordered(view)
     hold = view.order.holds[name]
-    read = view.process.shop.last_read
-    if read and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:
+    in_shop = view.process.shop.last_read
+    if in_shop and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:  # the shop connector names its holds
         causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
-        return f"the order is {read.reason}" if name == STATUS_HOLD and read.reason else causes.get(name, "")
-    if hold.rule_reason or name != hold.reason:  # the causes below apply only to a hold that its reason identifies
+        return f"the order is {in_shop.reason}" if name == STATUS_HOLD and in_shop.reason else causes.get(name, "")
+    if hold.rule_reason or not _is_identified_by_reason(hold):  # `rule_reason` comes from the shop's hold rule
         return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
     if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
@@ -71,25 +72,25 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
 def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, PLR0912 - one case per reason
     """Return the next step for an active hold.
 
-    Some advice ends a hold without a release, as a new address does. That works only for a hold that its reason
-    identifies, so any other hold is treated as having no `reason`.
+    Some advice ends a hold without a release, as a new address does. That works only for the hold whose name is its
+    reason, so `reason` is None for any other. A "lost" shipment or edit is one that a database restore has removed.
     """
     holds = view.order.holds
     value = value_remaining(view).amount
-    reason = holds[name].reason if name == holds[name].reason else None
+    reason = holds[name].reason if _is_identified_by_reason(holds[name]) else None
     # A release by reason ends all unnamed holds with that reason, so it is advised only if there is no other.
     is_unique = reason and sum(hold.reason is reason for hold in holds.values()) == 1
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = (Action(ActionName.CANCEL_ORDER, view.order_id),) if view.can_cancel() else ()
     or_cancel = ", or cancel the order" if cancel else ""
-    shipped = unrecorded_parcels(view)
-    if shipped and reason is not HoldReason.RECOVERY:
-        return _lost_shipment_advice(view, shipped[0], release)
-    read = view.process.shop.last_read
-    if name == STATUS_HOLD and read and read.status in ENDED and cancel:
+    lost_shipments = unrecorded_parcels(view)
+    if lost_shipments and reason is not HoldReason.RECOVERY:
+        return _lost_shipment_advice(view, lost_shipments[0], release)
+    in_shop = view.process.shop.last_read
+    if name == STATUS_HOLD and in_shop and in_shop.status in ENDED and cancel:
         return "Cancel the rest of the order. If it must ship, restore it in the shop; this hold then ends.", cancel
-    if name == STATUS_HOLD and read:
+    if name == STATUS_HOLD and in_shop:
         return "Change the order in the shop; this hold then ends. Release it only to ship regardless.", (override,)
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
         advice = "Decide the review at the payment provider. Release the hold only to ship without an approval."
@@ -128,6 +129,10 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         effect = "ships the goods and charges" if cancel else "charges"
         advice += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
     return advice, (release, *cancel)
+
+
+def _is_identified_by_reason(hold: Hold) -> bool:
+    return hold.name == hold.reason
 
 
 def _lack_of_warehouse(view: OrderView) -> str:
@@ -177,10 +182,10 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
     if paid_edit := _lost_paid_edit(view):
         return _lost_edit_advice(view, paid_edit, release)
-    numbers = unrecorded_parcels(view)
-    if numbers and have_all_goods_left(view):
+    shipped = unrecorded_parcels(view)
+    if shipped and have_all_goods_left(view):
         advice = (
-            f"Parcel {numbers[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
+            f"Parcel {shipped[0]} has shipped. Repeat the stock deliveries, edits and cancellations made after the "
             "backup, then release the order. All its goods were captured, so that records them as shipped."
         )
         return advice, (release, repeat_edit)
@@ -194,16 +199,16 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     if any(view.fulfillments[number].open for number in unshipped):
         advice = "A parcel's last request has no result. Wait for it or resolve its failed step before you continue."
         return advice, (Action(ActionName.SHOW_ORDER, view.order_id),)
-    if numbers:
-        return _unrecorded_shipment_advice(view, numbers, unshipped, release)
+    if shipped:
+        return _unrecorded_shipment_advice(view, shipped, unshipped, release)
     if not view.can_cancel():
         return f"Nothing is left to cancel, so release the order. {effect}", (release,)
     # A report comes before a cancellation, which would refund the goods that have left.
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
-    if view.order.to_plan():
+    if view.order.to_plan():  # some units are in no parcel
         if_left += " If no parcel has them, first repeat their stock deliveries, and have the recovery run again."
-    if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a sign of a lost cancellation
+    if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a void or refund suggests a cancellation
         advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
         return advice, (*reports, cancel, release)
     advice = f"{if_left} Repeat any lost cancellation, edit, hold or address change, then release the order. {effect}"
@@ -218,8 +223,8 @@ def _unrecorded_shipment_advice(view: OrderView, shipped: list[int], unshipped: 
         "tracking number, on the parcel that has those units now. If a warehouse is still picking one, wait until it leaves."
     )
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
-    withdrawn = [number for number, parcel in view.fulfillments.items() if number in shipped and parcel.stood_down]
-    actions = (*_reports_if_left(view, unshipped + withdrawn), repeat_edit)
+    cancelled = [number for number, parcel in view.fulfillments.items() if number in shipped and parcel.stood_down]
+    actions = (*_reports_if_left(view, unshipped + cancelled), repeat_edit)
     if not view.order.to_plan():
         return advice, actions
     advice += (

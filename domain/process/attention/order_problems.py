@@ -47,7 +47,7 @@ def order_items(view: OrderView) -> list[Item]:
 
 
 def items_of(rule: Rule, view: OrderView) -> list[Item]:
-    """Return the problems that one rule finds."""
+    """Return the problems that one rule finds, except the dismissed ones."""
     return [item for item in rule(view) if item.key not in view.process.dismissed] if view.order.placed else []
 
 
@@ -102,10 +102,10 @@ def _unpaid_advice(view: OrderView, numbers: Sequence[int]) -> Advice:
         if lacking := goods_checks.charged_but_lacking(view, number):
             reship = Action(ActionName.RESHIP_PARCEL, view.order_id, parcel=number, units=lacking, reason="lost")
             refund = replace(reship, name=ActionName.REFUND_PARCEL)
-            step = (
-                "Do not collect the amount for that" if view.is_erased else "Reship that before you collect the amount"
-            )
-            words = f"Parcel {number} lacked {format_units(lacking)}. {step}."
+            advice = "Reship that before you collect the amount"
+            if view.is_erased:
+                advice = "Do not collect the amount for that"
+            words = f"Parcel {number} lacked {format_units(lacking)}. {advice}."
             return compensation_advice.for_check(view, words, (reship, refund))
     start = "Record" if view.is_erased else "Charge again, record"
     return f"{start} a payment made elsewhere, or write it off.", payments.collect_actions(view)
@@ -127,11 +127,11 @@ def _check_items(view: OrderView) -> Iterator[Item]:
             if goods_checks.is_relevant(view, check):
                 problem, advice, actions = goods_checks.explain(view, check)
                 advice, actions = compensation_advice.for_check(view, advice, actions)
-                of_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
+                is_about_parcel = check.request.cause in {"shortage", "removal", "addition", "delay"}
                 yield Item(
-                    kind=Kind.PARCEL_CHECK if of_parcel else Kind.STOCK_CHECK,
+                    kind=Kind.PARCEL_CHECK if is_about_parcel else Kind.STOCK_CHECK,
                     key=check.key,
-                    tag=f"check parcel {number}" if of_parcel else "check the stock",
+                    tag=f"check parcel {number}" if is_about_parcel else "check the stock",
                     problem=problem,
                     action=advice,
                     actions=actions,
@@ -146,7 +146,7 @@ def _hold_items(view: OrderView) -> Iterator[Item]:
         if name == HoldReason.SHOP_CHANGE and {item.key for item in shops.change_items(view)} - view.process.dismissed:
             continue  # the change itself is listed
         if any(conflict.hold == name for conflict in open_conflicts(view).values()):
-            continue
+            continue  # the conflict with the connected shop is listed
         awaits_contents = name == UNKNOWN_CONTENTS and is_held_for_unknown_contents(view)
         if awaits_contents and goods_checks.left_with_unknown_contents(view):
             continue  # the check is listed, and its answer releases the hold

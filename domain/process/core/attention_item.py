@@ -40,7 +40,6 @@ class Kind(StrEnum):
 
     @property
     def label(self) -> str:
-        """The display name."""
         return _LABELS.get(self) or self.replace("_", " ").capitalize()
 
 

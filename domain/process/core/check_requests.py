@@ -10,7 +10,8 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.values import Units, add_units, common_units, subtract_units
 
 CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
-"""The checks that a report of the shipped units answers."""
+"""The checks of a parcel that may be packed with units that a write-off (`shortage`) or another change (`removal`)
+took from it, or without units that it gained (`addition`). A report of the shipped units answers them."""
 CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
 """The checks that follow a planned change of the contents, as opposed to a write-off."""
 
@@ -28,18 +29,19 @@ def open_requests(view: OrderView, number: int) -> Iterator[tuple[int, CheckRequ
     units that did not leave, because a stock count may have missed them while they were packed.
     """
     parcel = view.fulfillments[number]
-    sent = parcel.sent
+    sent = parcel.sent  # the units that left although they had been removed from the parcel
     for index, request in enumerate(parcel.checks):
         remaining = request
         is_change = request.cause in CHANGE_CAUSES
-        if is_change and index < parcel.repacked:
+        is_answered = index < parcel.confirmed
+        is_repacked = index < parcel.repacked  # staff have packed or unpacked the parcel since the request
+        if is_change and is_repacked:
             continue
         if request.cause == "addition":
-            is_answered = index < parcel.confirmed
-            is_withdrawn = parcel.stood_down and not parcel.has_left()
-            contents = () if is_answered or is_withdrawn else parcel.shipped_units()
+            is_cancelled = parcel.stood_down and not parcel.has_left()
+            contents = () if is_answered or is_cancelled else parcel.shipped_units()
             remaining = replace(request, units=common_units(request.units, contents))
-        elif request.cause in CONTENT_CAUSES and index < max(parcel.confirmed, parcel.repacked):
+        elif request.cause in CONTENT_CAUSES and (is_answered or is_repacked):
             remaining = replace(request, cause="count", units=subtract_units(request.units, sent))
             sent = subtract_units(sent, request.units)
         if remaining.units and not _is_dismissed(view, number, index + 1, is_change=is_change):

@@ -42,7 +42,7 @@ Changes = tuple[tuple[str, tuple[StreamEvent, ...]], ...]
 class StockBook:
     """The stock state for one batch of jobs. Each decision sees the effects of earlier ones in the batch.
 
-    Ledgers passed in are modified in place, so a caller that caches them must settle or discard them afterwards.
+    It changes each given `Ledger` (mutable stock) in place, so a caller that caches one must settle or discard it.
     """
 
     def __init__(self, loaded: Mapping[str, tuple[stocks.Stock, int] | stocks.Ledger]) -> None:
@@ -74,7 +74,7 @@ class StockBook:
         return {stream: (stocks.fold((), ledger.stock()), ledger.version) for stream, ledger in self._ledgers.items()}
 
     def savepoint(self) -> int:
-        """Return a savepoint to roll back to or compare with."""
+        """Return a `mark` for `roll_back` or `newly_fillable_orders`."""
         return len(self._applied)
 
     def roll_back(self, mark: int) -> None:
@@ -102,7 +102,7 @@ class StockBook:
         return self.queue(sku, warehouses).available_to(order_id, needed, since, other_parts)
 
     def orders_behind_bundle(self, order_id: str, sku: str, warehouses: Sequence[str]) -> list[str]:
-        """See `BackorderQueue.orders_behind_bundle`."""
+        """Return the later orders that may get the units which this order's bundle reserved at other warehouses."""
         return self.queue(sku, warehouses).orders_behind_bundle(order_id, self._queues_of_other_parts(sku, warehouses))
 
     def _queues_of_other_parts(self, sku: str, warehouses: Sequence[str]) -> list[BackorderQueue]:
@@ -125,12 +125,12 @@ class StockBook:
         for stream, _ in applied:
             warehouse, sku = warehouse_and_sku(stream)
             changes[sku][warehouse] += 1
-        gainers = [
+        entries = [
             entry
             for sku in changes
             for entry in self.queue(sku, self._warehouses).gainers(changes[sku], self._may_be_whole)
         ]
-        return list(dict.fromkeys(entry.order_id for entry in sorted(gainers, key=lambda entry: entry.since)))
+        return list(dict.fromkeys(entry.order_id for entry in sorted(entries, key=lambda entry: entry.since)))
 
     def _may_be_whole(self, bundle: Recipe, warehouse: str) -> bool:
         """Return whether the warehouse may have all parts of one bundle. A part that is not loaded may be in stock."""
@@ -200,7 +200,7 @@ def external_call(changes: Changes, request: outside.Request, since: datetime | 
 
 def idempotency_key(changes: Changes, recorded: str | None) -> str:
     """Return the idempotency key of the `*Started` event in `changes`, or else the previously `recorded` key."""
-    started: Any = changes[0][1][0] if changes else None
+    started: Any = changes[0][1][0] if changes else None  # the first event of the first stream
     key = started.key if started else recorded
     if not key:
         raise Poison("no event records the start of this external call, so it has no idempotency key")

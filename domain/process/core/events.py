@@ -1,7 +1,6 @@
 """Events that record the progress of order processing, for example that a step failed or was retried.
 
-Stored events must stay readable, so never rename an event class or a field. For any other change to an event, follow
-CONTRIBUTING.md. If the changed class cannot read older events, add an upcaster (a function that converts them).
+Stored events must stay readable, so never rename a class or a field. For any other change, follow CONTRIBUTING.md.
 """
 
 from datetime import date, datetime

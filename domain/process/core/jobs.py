@@ -29,23 +29,23 @@ class Step(StrEnum):
     AUTHORIZE = "authorize"
     ALLOCATE = "allocate"
     LABEL = "label"
-    PICK = "pick"
-    SHIP = "ship"
-    STAND_DOWN = "stand_down"
-    HAND_OVER = "hand_over"
+    PICK = "pick"  # ask the warehouse to ship a parcel
+    SHIP = "ship"  # check whether the warehouse has shipped it
+    STAND_DOWN = "stand_down"  # cancel a pick
+    HAND_OVER = "hand_over"  # ask the carrier to accept a parcel
     CAPTURE = "capture"
-    DELIVER = "deliver"
+    DELIVER = "deliver"  # track a parcel, or check whether its label was used
     NOTIFY = "notify"
     CANCEL = "cancel"
     VOID = "void"
     REFUND = "refund"
     REFUND_LABEL = "refund_label"
     RETURN_LABEL = "return_label"
-    SYNC = "sync"
-    RECOVER = "recover"
+    SYNC = "sync"  # compare the payment with the provider's record
+    RECOVER = "recover"  # compare the order with the providers after a database restore
     SURCHARGE = "surcharge"
     CUSTOM = "custom"
-    UNDO = "undo"
+    UNDO = "undo"  # undo a custom step
     EXPIRE = "expire"
     CLOSE = "close"
 
@@ -99,9 +99,6 @@ class Job(NamedTuple):
     message: Note = ""
 
 
-# --- records for inspecting the job queue, identical for every storage adapter ---
-
-
 class JobRow(NamedTuple):
     """A row of the job queue.
 
@@ -125,7 +122,7 @@ class JobRow(NamedTuple):
 class StepQueueStats(NamedTuple):
     """Job queue counts for one step. `oldest_due_s` is how long the oldest due job has waited, in seconds.
 
-    If jobs name their dependency, `waits` holds that time for each value of the field.
+    If any of the jobs names its own service, `waits` holds that time for each `Job.dependency`.
     """
 
     step: Step

@@ -22,11 +22,11 @@ def authorized(view: OrderView, _key: JobKey, reference: str, context: Context) 
     pending = view.payment.open
     since = pending.started_at if pending else context.now
     expires_at = since + context.policy.authorization_life
-    return outside.PaymentAuthorized(reference=reference, amount=_amount(view), expires_at=expires_at)
+    return outside.PaymentAuthorized(reference=reference, amount=_pending_amount(view), expires_at=expires_at)
 
 
 def captured(view: OrderView, key: JobKey, reference: str, _context: Context) -> outside.Answer:
-    amount = view.payment.surcharges[key.part].amount if key.step is Step.SURCHARGE else _amount(view)
+    amount = view.payment.surcharges[key.part].amount if key.step is Step.SURCHARGE else _pending_amount(view)
     return outside.PaymentCaptured(reference=reference, amount=amount)
 
 
@@ -35,7 +35,7 @@ def voided(_view: OrderView, _key: JobKey, reference: str, _context: Context) ->
 
 
 def refunded(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
-    return outside.PaymentRefunded(reference=reference, amount=_amount(view))
+    return outside.PaymentRefunded(reference=reference, amount=_pending_amount(view))
 
 
 def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Context) -> outside.Answer:
@@ -44,7 +44,7 @@ def label_bought(view: OrderView, _key: JobKey, reference: str, _context: Contex
 
 
 def return_label(view: OrderView, key: JobKey, reference: str, context: Context) -> outside.Answer:
-    if purchased := view.returns.require(key.part).label.purchased:  # then the pending call is its refund
+    if purchased := view.returns.require(key.part).label.purchased:  # the pending call refunds a purchased label
         return outside.LabelRefunded(tracking=purchased.tracking)
     return label_bought(view, key, reference, context)
 
@@ -69,7 +69,7 @@ def delivered(_view: OrderView, _key: JobKey, _reference: str, context: Context)
     return outside.ParcelStatus(status="delivered", at=context.now)
 
 
-def _amount(view: OrderView) -> Money:
+def _pending_amount(view: OrderView) -> Money:
     pending = view.payment.open
     return pending.amount if pending and pending.amount else view.placed.total
 

@@ -44,43 +44,33 @@ LocalJobKey = tuple[Step, int, int]
 
 
 class Recovery(Struct, frozen=True, kw_only=True):
-    """The order's comparisons with the providers after restores and failovers.
+    """The order's checks for lost calls, which a provider executed but a database restore or failover removed."""
 
-    `requested_at` is set while one is pending, and `checks` counts the finished ones. `restored_at` and `doubts` come
-    from the latest one. `unconfirmed` holds the jobs that an operator must confirm by retrying them, with the reason,
-    and `confirmed` those that were retried. For `unrecorded` and `shipped`, see `RecoveryChecked`. `shipped` maps each
-    parcel number to the time of the first check that named it.
-    """
-
-    requested_at: datetime | None = None
-    checks: int = 0
-    restored_at: datetime | None = None
+    requested_at: datetime | None = None  # set while a check is pending
+    checks: int = 0  # the number of finished checks
+    restored_at: datetime | None = None  # identifies the restore that the latest check covered
     found_lost_calls: bool = False
-    doubts: tuple[str, ...] = ()
+    doubts: tuple[str, ...] = ()  # what the latest check could not determine, in sentences for an operator
+    # The jobs that may repeat a lost call, each with the reason. They run only after an operator has retried them.
     unconfirmed: Mapping[LocalJobKey, str] = field(default_factory=dict)
-    confirmed: frozenset[LocalJobKey] = frozenset()
-    unrecorded: frozenset[str] = frozenset()
+    confirmed: frozenset[LocalJobKey] = frozenset()  # the jobs that an operator has retried
+    unrecorded: frozenset[str] = frozenset()  # the idempotency keys of lost parcel calls that a check could not record
+    # The parcel numbers of the shipments that a check could not record, each with the time of the first such check
     shipped: Mapping[int, datetime] = field(default_factory=dict)
 
 
 class Process(Struct, frozen=True, kw_only=True):
-    """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys.
+    """The state of the order's process stream: job results, and facts that belong to no other aggregate."""
 
-    `messages` holds the latest free text that each job's service sent.
-
-    The other fields feed the needs-attention list: the error codes of rejected emails, the keys of dismissed items,
-    the changes made in the shop, the refunds owed outside the gateway, and the minor units settled per debt.
-    """
-
-    done: frozenset[LocalJobKey] = frozenset()
-    failed: Mapping[LocalJobKey, str] = field(default_factory=dict)
-    discarded: frozenset[LocalJobKey] = frozenset()
-    messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)
-    rejected_emails: tuple[str, ...] = ()
-    dismissed: frozenset[str] = frozenset()
+    done: frozenset[LocalJobKey] = frozenset()  # finished jobs that have no event of their own, such as emails
+    failed: Mapping[LocalJobKey, str] = field(default_factory=dict)  # the dead-lettered jobs, with their errors
+    discarded: frozenset[LocalJobKey] = frozenset()  # those of `failed` that an operator has discarded
+    messages: Mapping[LocalJobKey, Note] = field(default_factory=dict)  # the latest free text from each job's service
+    rejected_emails: tuple[str, ...] = ()  # their error codes
+    dismissed: frozenset[str] = frozenset()  # the keys of dismissed needs-attention items
     shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
-    outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()
-    settled: Mapping[process_events.Debt, int] = field(default_factory=dict)
+    outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()  # refunds that the gateway cannot pay
+    settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     shop: ShopConnection = ShopConnection()
@@ -90,8 +80,8 @@ class Process(Struct, frozen=True, kw_only=True):
 class OrderView(Struct, frozen=True, kw_only=True):
     """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0.
 
-    The events do not show that the customer's data was erased, so only the queries that give advice set `is_erased`.
-    A rule then changes only its words, because `after_erasure` removes the actions that need the customer's data.
+    No event shows that the customer's data was erased, so the needs-attention queries set `is_erased`. If it is set,
+    the rules change only the advice text; `actions.after_erasure` removes the actions that need that data.
     """
 
     order_id: str
@@ -137,7 +127,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
         return not all(self.payment.is_paid(fulfillment_id(self.order_id, number)) for number in shipped)
 
     def handed_over(self) -> frozenset[str]:
-        """Return the IDs of the parcels that have shipped or certainly will. Pending handovers are excluded."""
+        """Return the IDs of the parcels that have shipped, or whose pick the warehouse has refused to cancel."""
         shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
         return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
 
@@ -165,7 +155,8 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             number = fulfillment_number(stream)
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
             after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
-            # No return can exist before a parcel has left, so earlier appends skip this version check.
+            # An append checks every stream in `versions`. Once goods have left, expect version 0 of a missing returns
+            # stream, so that a concurrent first return makes the append fail.
             if after.handed_over or after.sent:
                 versions.setdefault(returns_stream(view.order_id), 0)
             return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
@@ -182,7 +173,6 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
 
 
 def evolve_process(process: Process, event: process_events.ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event
-    """Return the state after applying `event`."""
     match event:
         case process_events.DelayEmailPrepared():
             return replace(process, delay_email=event)

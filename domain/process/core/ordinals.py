@@ -53,7 +53,6 @@ def email_ordinal(template: int, number: int) -> int:
 
 
 def return_email_ordinal(number: int, email: ReturnEmail) -> int:
-    """Return the ordinal of an email about the nth return."""
     return Template.RETURN + number * _ORDINALS_PER_RETURN + email
 
 
@@ -63,7 +62,6 @@ def ready_email_ordinal(edits: int) -> int:
 
 
 def parse_email(ordinal: int) -> Email:
-    """Return the email that a `notify` ordinal selects."""
     if ordinal > _READY_AGAIN:
         return Email(Template.READY_FOR_PICKUP, ordinal - _READY_AGAIN)
     if Template.RETURN < ordinal < Template.EDITED:

@@ -1,7 +1,4 @@
-"""Find an order's pending calls to external services.
-
-A call is pending if it has started but has no recorded result.
-"""
+"""Find an order's pending (`open`) calls to external services, which have started but have no recorded result."""
 
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -9,7 +6,7 @@ from orderwright.domain.streams import fulfillment_number
 
 
 def awaited(view: OrderView) -> tuple[str, ...]:
-    """Return the idempotency keys of the pending calls. A cancellation waits for their results."""
+    """Return the idempotency keys of the payment's and the parcels' pending calls, for which a cancellation waits."""
     payment = (view.payment.open.key,) if view.payment.open else ()
     return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
 
@@ -23,10 +20,8 @@ def is_open(view: OrderView, key: JobKey) -> bool:
         surcharge = view.payment.surcharges.get(key.part)
         return surcharge is not None and surcharge.open is not None and key.ordinal == surcharge.calls
     if operation := view.payment.open:
-        open_job = JobKey(
-            view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal
-        )
-        if open_job == key:
+        part = fulfillment_number(operation.fulfillment_id)
+        if key == JobKey(view.order_id, Step(operation.operation), part, operation.ordinal):
             return True
     parcel = view.fulfillments.get(key.part)
     if parcel is None or parcel.open is None:

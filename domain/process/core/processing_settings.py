@@ -29,12 +29,12 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `amount_steps`: the smallest amount increment that the gateway accepts, by currency, where it is not 1.
     - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
       pay again.
-    - `sender`: how newly planned parcels are dispatched.
-    - `warehouse_setups`: by ID, the warehouses that name their own service or have untracked stock.
+    - `sender`: who dispatches new parcels, such as the carrier, a warehouse service or staff.
+    - `warehouse_setups`: by ID, the warehouses that name their own service or whose stock Orderwright does not count.
     - `sender_countries`: by warehouse ID, the country of the sender on its labels.
     - `letters`: the optional customer emails enabled for new orders.
     - `pick_within`: the time a warehouse has to ship a parcel.
-    - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
+    - `unheard_of`: how long after its shipment a parcel without carrier tracking is assumed to be delivered.
     - `return_window`: how long after its delivery a parcel's goods can be returned.
     - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
     - `sync_payments`: the gateway can report a payment's current state.

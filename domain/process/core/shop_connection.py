@@ -145,8 +145,8 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
     """An order's link to a connected shop. Without `last_read`, it has none. Amounts are in minor units."""
 
     last_read: ShopOrderRead | None = None
-    refunded: int = 0
-    itemized: int = 0
+    refunded: int = 0  # the total of the shop's refunds
+    itemized: int = 0  # the part of that total which names lines or shipping
     reports: tuple[ParcelReported, ...] = ()
     conflicts: tuple[ShopConflictDetected, ...] = ()
 
@@ -164,7 +164,6 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
 
 
 def evolve(shop: ShopConnection, event: ShopEvent) -> ShopConnection:
-    """Return the state after applying `event`."""
     match event:
         case ShopOrderRead():
             return replace(shop, last_read=event)

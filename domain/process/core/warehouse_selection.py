@@ -30,16 +30,13 @@ class Warehouse(Struct, frozen=True, kw_only=True):
 
 
 class WarehouseSetup(Struct, frozen=True, kw_only=True):
-    """How a warehouse ships. Each parcel records these values when it is created; see `FulfillmentCreated`.
+    """How a warehouse ships. Each parcel records these values, except `skus`, when it is created."""
 
-    `skus` lists what a warehouse with `untracked` stock supplies.
-    """
-
-    sender: Sender = "carrier"
-    own_service: bool = False
-    buys_label: bool = False
-    untracked: bool = False
-    skus: frozenset[str] = frozenset()
+    sender: Sender = "carrier"  # who dispatches the parcels
+    own_service: bool = False  # the warehouse names its own service instead of using the default one
+    buys_label: bool = False  # the warehouse buys the labels
+    untracked: bool = False  # Orderwright does not count the warehouse's stock
+    skus: frozenset[str] = frozenset()  # what a warehouse with untracked stock supplies
 
     @classmethod
     def of(cls, parcel: FulfillmentCreated) -> "WarehouseSetup":
@@ -121,9 +118,9 @@ def plan(
     # Two parcels cannot be improved, because the greedy choice finds a warehouse that has everything.
     combination = _smaller_combination(len(parcels), demand, available, warehouses) if len(parcels) > 2 else ()
     if combination:
-        fewer, rest = _assign_greedily(demand, available, combination, bundles)
+        fewer_parcels, rest = _assign_greedily(demand, available, combination, bundles)
         if not bundles or by_line(rest) <= by_line(remaining):  # the combination counts units, not complete bundles
-            parcels = fewer
+            parcels = fewer_parcels
             remaining = rest
     missing = tuple(remaining)
     if not missing:
@@ -145,7 +142,7 @@ def shippable_units(
     if bundles and warehouses:
         missing = plan(demand, available, warehouses, ShippingPolicy.CANCEL_REMAINDER, bundles=bundles).missing
         return by_line(subtract_units(demand, missing)).total()
-    return _shippable_units(warehouses, by_sku(demand), available)
+    return _shippable_total(warehouses, by_sku(demand), available)
 
 
 def _backorders(demand: Sequence[Units], warehouse: str, missing: Sequence[Units]) -> tuple[Backorder, ...]:
@@ -184,15 +181,15 @@ def _smaller_combination(
     """Return two or three warehouses that ship the maximum number of units in fewer parcels, if there are any."""
     required = by_sku(demand)
     stocked = [warehouse for warehouse in warehouses if any(stock.get((warehouse.id, sku), 0) > 0 for sku in required)]
-    maximum = _shippable_units(stocked, required, stock)
+    maximum = _shippable_total(stocked, required, stock)
     for size in range(2, min(parcels, 4)):
         for group in combinations(stocked[:MAX_COMBINATION_CANDIDATES], size):
-            if _shippable_units(group, required, stock) == maximum:
+            if _shippable_total(group, required, stock) == maximum:
                 return group
     return ()
 
 
-def _shippable_units(
+def _shippable_total(
     warehouses: Sequence[Warehouse], required: Mapping[str, int], stock: Mapping[tuple[str, str], int]
 ) -> int:
     """Return how many of the required units these warehouses can ship together."""

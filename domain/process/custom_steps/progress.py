@@ -1,4 +1,8 @@
-"""Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn."""
+"""Derive which custom steps an order still needs, which of them stop it, and which must be withdrawn.
+
+A step's "point" is the built-in step that it precedes. A "run" is one execution of the step. If the order is cancelled
+or changes, the run is "withdrawn": it ends, a worker calls the step's `undo`, and after a change a new run follows.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -16,7 +20,7 @@ from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units
 
 _ORDINALS_PER_RUN = 1_000
-_WAITING = {"waiting", "refused", "timed_out"}
+_AWAITING_SIGNAL = {"waiting", "refused", "timed_out"}
 
 
 class Task(NamedTuple):
@@ -104,14 +108,14 @@ def is_undoing(view: OrderView, task: Task) -> bool:
 
 def awaits_signal(view: OrderView) -> bool:
     """Return whether a step waits for a person or another system, and so needs no job."""
-    return any(task.run.status in _WAITING for task in tasks(view))
+    return any(task.run.status in _AWAITING_SIGNAL for task in tasks(view))
 
 
 def is_stalled(view: OrderView, point: Point) -> bool:
     """Return whether a step up to this point waits or is a dead letter, as opposed to being about to finish."""
     points = POINTS[: POINTS.index(point) + 1]
     for task in tasks(view):
-        is_waiting = task.run.status in _WAITING and not withdrawal_cause(view, task)
+        is_waiting = task.run.status in _AWAITING_SIGNAL and not withdrawal_cause(view, task)
         if task.step.before in points and (is_waiting or has_failed(view, task)):
             return True
     return False
@@ -132,7 +136,7 @@ def withdrawal_cause(view: OrderView, task: Task) -> WithdrawalCause | None:
 
 
 def is_cancelled(view: OrderView, parcel: int) -> bool:
-    """Return whether the parcel is cancelled, or for 0, whether all of the order is."""
+    """Return whether the parcel is cancelled or, for parcel 0, whether all units of the order are."""
     return view.fulfillments[parcel].stood_down if parcel else not (view.order.assignments or view.order.to_plan())
 
 
@@ -175,10 +179,10 @@ def _is_outdated(view: OrderView, task: Task) -> bool:
     if units == started.units:
         return False
     current = _goods(order.placed, task, units)
-    received = _goods(order.placed, task, started.units)
-    if task.run.status == "done" or not started.calls:
-        return bool(current - received)
-    return current != received
+    at_start = _goods(order.placed, task, started.units)
+    if task.run.status == "done" or not started.calls:  # a step without a call only waits
+        return bool(current - at_start)
+    return current != at_start
 
 
 def _goods(placed: OrderPlaced, task: Task, units: Sequence[Units]) -> Counter[tuple[int, str]]:

@@ -8,7 +8,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import Task, blocks, is_calling, tasks, withdrawal_cause
 
 FIRST_TIMER_PART = 2
-"""The `part` of a step's `expire` job is this number plus the parcel's number."""
+"""The `part` of a step's `expire` job is this plus the parcel's number. Holds and authorizations use 0 and 1."""
 
 
 def dependency_name(step_name: str) -> str:
@@ -19,8 +19,8 @@ def dependency_name(step_name: str) -> str:
 def custom_step_jobs(view: OrderView, *, can_close: bool, has_owed_surplus: bool) -> Iterator[DesiredJob]:
     """Yield the jobs of the order's custom steps.
 
-    `can_close` says whether only these steps keep the order open. `has_owed_surplus` says whether units that left
-    unplanned are about to replace unshipped ones.
+    `can_close` says whether only these steps keep the order open. `has_owed_surplus` says whether surplus is about to
+    replace the same unshipped units.
     """
     for task in tasks(view):
         run = task.run
@@ -54,8 +54,8 @@ def _can_start(view: OrderView, task: Task, *, can_close: bool, has_owed_surplus
         return False
     if point == "close":
         return can_close
-    edit_awaits_step = order.editing is not None and bool(order.editing.token) and point == "authorize"
-    is_changing = order.cancelling or (order.editing and not edit_awaits_step)
+    surcharge_awaits_step = order.editing is not None and bool(order.editing.token) and point == "authorize"
+    is_changing = order.cancelling or (order.editing and not surcharge_awaits_step)
     if order.holds or is_changing or payment.needs_sync() or has_owed_surplus:
         return False
     if order.risk is None and view.has_unshipped_goods():

@@ -108,7 +108,7 @@ def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
     started = task.run.started
     if started and started.deadline and context.now < started.deadline:
         return StepResult(again_after=started.deadline - context.now)
-    action = "hold" if _may_have_lost_a_report(view, task, context) else task.step.on_timeout
+    action = "hold" if _may_have_lost_a_signal(view, task, context) else task.step.on_timeout
     cancellation: Changes = ()
     can_cancel = view.order.to_plan() or len(view.handed_over()) < len(view.order.assignments)
     if action == "cancel" and not can_cancel:
@@ -136,13 +136,13 @@ def _require_task(view: OrderView, key: JobKey) -> Task:
     return task
 
 
-def _may_have_lost_a_report(view: OrderView, task: Task, context: Context) -> bool:
+def _may_have_lost_a_signal(view: OrderView, task: Task, context: Context) -> bool:
     """Return whether the database lost events while the run was waiting, so that only a person can tell its result."""
     restore = context.restore
     started = task.run.started
     if restore is None or started is None or started.at > restore.at:
         return False
-    return restore.confirmed or view.process.recovery.found_lost_calls
+    return restore.confirmed or view.process.recovery.found_lost_calls  # otherwise the failover may have lost nothing
 
 
 def _withdraw(view: OrderView, task: Task, cause: events.WithdrawalCause, context: Context) -> Changes:
@@ -172,5 +172,5 @@ def _request(view: OrderView, task: Task, started: events.CustomStepStarted, *, 
         name=task.step.name,
         undo=undo,
         subject=subject,
-        person=(*view.order.former_people, placed.person)[started.address],
+        person=(*view.order.former_people, placed.person)[started.address],  # the index counts the address changes
     )

@@ -25,13 +25,13 @@ def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str
 
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Complete a cancellation or an edit, or cancel the plans for units that have left in another parcel."""
+    """Complete an edit or a cancellation, or let surplus replace the same unshipped units. `key.part` selects which."""
     if key.part == EDIT:
         return StepResult(changes=finish_edit(view, context))
     if key.part == SURPLUS:
         return StepResult(changes=accept_owed(view, context))
     changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
-    return StepResult(changes=changes + end_plans(view, changes, context))
+    return StepResult(changes=changes + end_plans(view, changes, context))  # also update the parcels and the stock
 
 
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:

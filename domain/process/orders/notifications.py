@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.order import Order
 from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.prices import kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, unexpected_response
@@ -34,7 +35,7 @@ def needs_promise_date(view: OrderView, key: JobKey) -> bool:
 
 
 def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Build the email request. A retry has the same `facts` even if the order has changed since."""
+    """Build the email request. A retry has the same template variables (`facts`) even if the order has changed."""
     changes: Changes = ()
     if needs_promise_date(view, key):
         units = tuple(backorder.units for backorder in view.order.backorders if backorder.units.quantity)
@@ -57,7 +58,7 @@ def begin_notify(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def conclude_notify(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
-    """Record the result. A label's email that included the approval also finishes the job of the approval."""
+    """Record the result. If a return label's email also announced the return's approval, finish that job too."""
     match response:
         case outside.CustomerNotified(message_id=message_id):
             detail = message_id
@@ -73,7 +74,7 @@ def conclude_notify(view: OrderView, key: JobKey, response: outside.Answer, cont
 
 
 def _idempotency_key(view: OrderView, key: JobKey, restore: Restore | None) -> str:
-    """Return the email's key. It names the restore if a lost refund, edit or the like may have had the same number."""
+    """Return the email's key. It names a database restore if a lost refund or the like may have had this number."""
     usual = f"{key.order_id}:notify:{key.part}:{key.ordinal}"
     if restore is None or not restore.may_affect(view.placed):
         return usual
@@ -129,7 +130,7 @@ def _email_content(view: OrderView, key: JobKey) -> EmailContent:  # noqa: PLR09
 
 def _shipped_email(view: OrderView, number: int) -> EmailContent:
     parcel = view.fulfillments[number]
-    tracking = (parcel.tracking or "") if parcel.is_numbered else ""
+    tracking = (parcel.tracking or "") if parcel.is_numbered else ""  # otherwise it is no real tracking number
     variables = [("tracking", tracking)]
     if tracking and parcel.carrier not in {"", MANUAL}:
         variables.append(("carrier", parcel.carrier))
@@ -182,7 +183,7 @@ def _edited_email(view: OrderView, number: int) -> EmailContent:
         ("removed", _lines_variable(view, request.units)[1]),
         ("change", direction if edit.increase else "none"),
         *_amount_variables(abs(edit.increase), view.placed.total.currency),
-        ("second_payment", str(request.due if request.paid_by else charged)),
+        ("second_payment", str(request.due if request.paid_by else charged)),  # with `paid_by`, it was paid elsewhere
     )
 
 
@@ -194,10 +195,10 @@ def _lines_variable(view: OrderView, items: Sequence[Units]) -> tuple[str, str]:
 
 
 def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
-    """Select the items that the email is about. A free replacement has no prices."""
+    """Price the items that the email is about. Rounding makes a price depend on the units that it comes `after`."""
     order = view.order
     placed = view.placed
-    details = EmailDetails(currency="" if view.is_free_replacement() else placed.total.currency)
+    details = EmailDetails(currency="" if view.is_free_replacement() else placed.total.currency)  # "" hides the prices
     template, number, return_email = parse_email(key.ordinal)
     if return_email:
         return _return_details(view, details, number, return_email, now)
@@ -205,9 +206,9 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
         case Template.SHIPPED | Template.READY_FOR_PICKUP:
             earlier = [parcel for n, parcel in view.fulfillments.items() if n < key.part and not parcel.stood_down]
             earlier_units = [units for parcel in earlier for units in parcel.units]
-            items = priced_items(placed, view.fulfillments[key.part].units, earlier_units)
+            items = priced_items(placed, view.fulfillments[key.part].units, after=earlier_units)
         case Template.PLACED:
-            placed = order.original or placed
+            placed = order.original or placed  # before any edit
             items = priced_items(placed, kept_units(placed))
             details = replace(details, totals=totals(placed))
         case Template.DELAYED if view.process.delay_email:
@@ -217,20 +218,27 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             # Fees and earlier refunds make the amount differ from the prices.
             details = replace(details, currency="", return_fee=_return_fee(view, number))
         case Template.CANCELLED:
-            cancelled = order.cancelled_after[number - 1]
-            partial = [units for lines in order.cancelled_lines.values() for units in lines]
-            rest = add_units((), subtract_units(cancelled, [*order.edited_out, *partial]))
-            items = priced_items(placed, order.cancelled_lines.get(number, rest), kept_units(placed, cancelled))
+            kept = kept_units(placed, order.cancelled_after[number - 1])  # the units that this cancellation left
+            items = priced_items(placed, _units_of_cancellation(order, number), after=kept)
         case Template.EDITED:
             edit = order.edits[number - 1]
             added = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in edit.request.lines]
             items = priced_items(placed, added)
-            removed = priced_items(placed, edit.request.units, kept_units(placed, edit.cancelled_after))
+            removed = priced_items(placed, edit.request.units, after=kept_units(placed, edit.cancelled_after))
             details = replace(details, removed=removed)
         case _:  # `Template.PAYMENT_DECLINED`
             items = priced_items(placed, kept_units(placed, order.cancelled))
             details = replace(details, totals=totals(placed, order.cancelled))
     return replace(details, items=items)
+
+
+def _units_of_cancellation(order: Order, number: int) -> tuple[Units, ...]:
+    """Return the units of a cancellation. Only a partial one lists its own, so those of a full one are derived."""
+    if number in order.cancelled_lines:
+        return order.cancelled_lines[number]
+    cancelled_until_then = order.cancelled_after[number - 1]
+    in_partial_ones = [units for lines in order.cancelled_lines.values() for units in lines]
+    return add_units((), subtract_units(cancelled_until_then, [*order.edited_out, *in_partial_ones]))
 
 
 def _return_fee(view: OrderView, number: int) -> Money | None:
@@ -245,9 +253,10 @@ def _return_fee(view: OrderView, number: int) -> Money | None:
 def _return_details(
     view: OrderView, details: EmailDetails, number: int, email: ReturnEmail, now: datetime
 ) -> EmailDetails:
+    """Price a return's items. `EmailDetails.approval` lets the notifier send its approval and label as one email."""
     item = view.returns.require(number)
     units = item.opened.units
-    is_label_coming = bool(item.label_call() or item.label.purchased)
+    is_label_coming = bool(item.label_call() or item.label.purchased)  # a carrier call is due, or has bought it
     is_just_approved = item.approved_at is not None and now < item.approved_at + _MAX_WAIT_FOR_LABEL
     match email:
         case ReturnEmail.RETURN_APPROVED if is_label_coming and is_just_approved:

@@ -81,17 +81,18 @@ def record_lost_calls(
     keys = unrecorded(view, [call.key for call in response.calls], captures)
     calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]
     pending = {*awaited(view), *(item.open_key for item in view.payment.surcharges.values() if item.open)}
-    lost = [call for call in calls if call.key not in pending]
+    lost = [call for call in calls if call.key not in pending]  # the events do not even show that these started
     confirmed = context.restore is not None and context.restore.confirmed
     draft = Draft(view, context, calls if lost or confirmed else [])  # otherwise a pending call's own job finishes it
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
-    draft, refunds = _record(draft, response)
+    draft, unexplained_refunds = _record(draft, response)
     predates_restore = confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
     if lost or predates_restore:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         _doubt_remaining_steps(draft, view, response)
-    jobs_to_confirm = list(unsent_refund_jobs(draft.view)) if refunds or "payment" in response.unverifiable else []
+    may_have_refunded = unexplained_refunds or "payment" in response.unverifiable
+    jobs_to_confirm = list(unsent_refund_jobs(draft.view)) if may_have_refunded else []
     if jobs_to_confirm:
         draft.doubts.append("an approved refund may already have been paid")
     if draft.view.order.cancelling and draft.shipped:
@@ -102,17 +103,17 @@ def record_lost_calls(
 
 def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.LostCalls) -> None:
     """Add the doubts that a lack of evidence leaves. If goods may have shipped, plan the parcels for staff to report."""
-    unverifiable = list(_gaps_in_evidence(draft.view, response, draft.context))
+    gaps = list(_gaps_in_evidence(draft.view, response, draft.context))
     is_repeated_check = HoldReason.RECOVERY in before.order.holds
     # With other doubts, the plan waits for a repeated check, so that staff can first repeat the lost changes.
     is_ready = (is_repeated_check or not draft.doubts) and _was_ready_to_ship(draft.view, draft.context)
-    may_have_shipped = unverifiable or before.process.recovery.shipped
+    may_have_shipped = gaps or before.process.recovery.shipped  # an earlier check found a shipment
     if may_have_shipped and is_ready:
         plan = goods.create_parcels_to_report(draft.view, draft.context)
         if plan and is_repeated_check:  # the plan releases the earlier hold
             draft.doubts += before.process.recovery.doubts
         draft.apply(plan)
-    draft.doubts += unverifiable
+    draft.doubts += gaps
 
 
 def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
@@ -139,7 +140,7 @@ def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call
 
 def _signs_of_a_change(view: OrderView, lost: Sequence[Call], *, erased: bool) -> Iterator[str]:
     """Yield the evidence that a person changed the order after the backup."""
-    if _can_repeat_a_call(view) and any(isinstance(call.answer, _SIGNS_OF_A_CHANGE) for call in lost):
+    if _can_ship_or_capture(view) and any(isinstance(call.answer, _SIGNS_OF_A_CHANGE) for call in lost):
         yield "the order may have been cancelled, held or changed after the backup"
     if erased and view.has_unshipped_goods():
         yield "the customer was erased after the backup, so the order had been shipped or cancelled"
@@ -149,7 +150,7 @@ def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Con
     """Yield why the lack of evidence does not show that the order's remaining steps are still to be done."""
     may_have_shipped = view.has_unshipped_goods() and _was_ready_to_ship(view, context)
     for service in response.unverifiable:
-        matters = _can_repeat_a_call(view) if service == "payment" else may_have_shipped
+        matters = _can_ship_or_capture(view) if service == "payment" else may_have_shipped
         if matters:
             yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
@@ -160,9 +161,9 @@ def _describe(service: str) -> str:
     return SERVICE_NAMES.get(service) or f"service of warehouse {service.partition(':')[2]}"
 
 
-def _can_repeat_a_call(view: OrderView) -> bool:
-    """Return whether the order still has goods to ship or money to capture."""
-    return view.has_unshipped_goods() or (outstanding_value(view).amount > 0 and not view.payment.taken)
+def _can_ship_or_capture(view: OrderView) -> bool:
+    is_captured_at_checkout = bool(view.payment.taken)
+    return view.has_unshipped_goods() or (outstanding_value(view).amount > 0 and not is_captured_at_checkout)
 
 
 def _was_ready_to_ship(view: OrderView, context: Context) -> bool:
@@ -183,11 +184,11 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     by_staff = [setup for setup in setups if setup.sender == "person"]
     if not (is_pickup or by_staff):
         return False
-    # With a single capture, the order waits for its last parcel before it captures.
+    # If the payment allows one capture and no new authorization, the order captures only after its last parcel.
     captures_later = payment.one_capture and payment.one_use and len(parcels) + bool(view.order.to_plan()) > 1
     if outstanding_value(view).amount and not (payment.taken or captures_later):
         return False  # a capture would have followed the shipment
-    needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)
+    needs_no_label = is_pickup or any(setup.buys_label for setup in by_staff)  # the warehouse buys its own
     may_have_label = any(parcel.tracking for parcel in parcels) or bool(view.process.recovery.unrecorded)
     return needs_no_label or response.manual_labels or may_have_label
 
@@ -210,7 +211,7 @@ def _finish(
         shipped=tuple(draft.shipped),
     )
     draft.apply(((process_stream(view.order_id), (checked,)),))
-    if doubts and not view.order.is_ending() and _can_repeat_a_call(view):
+    if doubts and not view.order.is_ending() and _can_ship_or_capture(view):
         hold = PlaceHold(reason=HoldReason.RECOVERY, note="; ".join(doubts), by="recovery", at=now)
         draft.apply(on_order(view, hold))
     return tuple(draft.changes)

@@ -39,7 +39,7 @@ class Call(NamedTuple):
     def of(cls, order_id: str, lost: outside.LostCall) -> "Call":
         """Parse the call's idempotency key."""
         subject, kind, ordinal, *_ = lost.key.split(":")
-        if edit := edit_of(lost):
+        if edit := edit_of(lost):  # the key of an edit's payment has the operation in place of `ordinal`
             return cls(JobKey(order_id, Step.SURCHARGE, edit, _SURCHARGE_CALLS.index(ordinal) + 1), subject, lost)
         return cls(JobKey(order_id, _STEPS[kind], parcel_of_key(lost.key), int(ordinal)), subject, lost)
 
@@ -85,18 +85,15 @@ class Call(NamedTuple):
 
 @dataclass(slots=True)
 class Draft:
-    """An order with the events that the check has produced so far. Each `take` method shortens `calls`.
-
-    `doubts`, `unrecorded` and `shipped` become the fields of `RecoveryChecked` with those names.
-    """
+    """An order with the events that the check has produced so far."""
 
     view: OrderView
     context: Context
-    calls: list[Call]
+    calls: list[Call]  # those still to record; each `take` method shortens the list
     changes: list[tuple[str, tuple[StreamEvent, ...]]] = field(default_factory=list)
-    doubts: list[str] = field(default_factory=list)
-    unrecorded: list[str] = field(default_factory=list)
-    shipped: list[int] = field(default_factory=list)
+    doubts: list[str] = field(default_factory=list)  # what the evidence leaves open, in sentences for an operator
+    unrecorded: list[str] = field(default_factory=list)  # the keys of the parcel calls that the check cannot record
+    shipped: list[int] = field(default_factory=list)  # the numbers of the parcels whose shipment it cannot record
     void_attempted: bool = False  # for the current authorization
 
     def copy(self) -> "Draft":

@@ -46,16 +46,16 @@ def record_goods(draft: Draft, response: outside.LostCalls) -> Draft:
     """Return the draft with the parcel calls recorded, or else with a doubt and the parcels that have shipped."""
     trial = draft.copy()
     savepoint = draft.context.stock.savepoint()
-    paid = {call.job.part for call, _ in _lost_captures(draft)}
+    captured = {call.job.part for call, _ in _lost_captures(draft)}
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     doubt = ""
-    for number in sorted({*paid, *response.shipped, *(call.job.part for call in calls)}):
+    for number in sorted({*captured, *response.shipped, *(call.job.part for call in calls)}):
         doubt = _ensure_parcel_exists(trial, number)
         if not doubt:
             doubt = _warehouse_mismatch(trial, number, response)
         if doubt:
             break
-        _record_parcel(trial, number, response.shipped.get(number), paid=number in paid)
+        _record_parcel(trial, number, response.shipped.get(number), is_captured=number in captured)
     if not doubt:
         doubt = next(_unconfirmed_contents(draft, trial, response), "")
     if not doubt:
@@ -78,10 +78,10 @@ def _note_unrecorded(draft: Draft, response: outside.LostCalls) -> None:
     """Note the keys of the parcel calls that stay unrecorded, and the parcels that the evidence shows to have left."""
     calls = [call for call in draft.calls if call.job.step in _CONCLUDE]
     scanned = {call.job.part for call in calls if isinstance(call.answer, outside.ParcelAccepted)}
-    paid = {call.job.part for call, _ in _lost_captures(draft)}
+    captured = {call.job.part for call, _ in _lost_captures(draft)}
     draft.unrecorded = [call.key for call in calls]
     leaving = set(response.picking) - draft.view.fulfillments.keys()  # with unknown contents, so staff must report them
-    draft.shipped = sorted({*paid, *scanned, *response.shipped, *leaving})
+    draft.shipped = sorted({*captured, *scanned, *response.shipped, *leaving})
 
 
 def record_charged_surplus(draft: Draft) -> Draft:
@@ -91,16 +91,15 @@ def record_charged_surplus(draft: Draft) -> Draft:
     """
     for call, amount in _lost_captures(draft):
         number = call.job.part
-        parcel = draft.view.fulfillments.get(call.job.part)
-        may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled
+        parcel = draft.view.fulfillments.get(number)
+        may_be_surplus = parcel.stood_down if parcel else draft.view.order.cancelled  # something was cancelled
         if not may_be_surplus:
             continue
         trial = draft.copy()
         savepoint = draft.context.stock.savepoint()
         if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
-            trial.apply(
-                departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
-            )
+            left = departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
+            trial.apply(left)
         for source, units in owed_surplus(trial.view).items():
             trial.apply(accept_units(trial.view, source, units, trial.context, was_cancelled=False)[1])
         for source, units in cancelled_surplus(trial.view).items():
@@ -200,22 +199,22 @@ def _warehouse_mismatch(draft: Draft, number: int, response: outside.LostCalls) 
     return f"parcel {number} was sent to {service}, but the restored order assigns it to another warehouse"
 
 
-def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, *, paid: bool) -> None:
-    """Record the parcel's calls and its shipment. A capture shows that the parcel has shipped."""
+def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, *, is_captured: bool) -> None:
+    """Record the parcel's calls, and its shipment if a capture or a `shipment` (tracking number, carrier) shows it."""
     parcel = draft.view.fulfillments[number]
     if parcel.handed_over or parcel.stood_down:
         return
     pending = draft.take_key(parcel.open_key) if parcel.open else None
     if pending:
         _conclude(draft, pending)
-    elif parcel.open and (paid or any(draft.of_step(step, number) for step in _CONCLUDE)):
+    elif parcel.open and (is_captured or any(draft.of_step(step, number) for step in _CONCLUDE)):
         # The provider does not know the pending call, but it has later ones, so that call had no effect.
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
     while call := _next_call(draft, number):
         draft.apply(((fulfillment_stream(draft.view.order_id, number), (_start_event(draft, call),)),))
         _conclude(draft, call)
     parcel = draft.view.fulfillments[number]
-    if (paid or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
+    if (is_captured or shipment) and not (parcel.handed_over or parcel.stood_down or parcel.open):
         draft.apply(record_shipment(draft.view, number, draft.context, *(shipment or ())))
     if draft.view.fulfillments[number].handed_over:
         draft.apply(request_recount(draft.view, number, draft.context))
@@ -226,7 +225,7 @@ def _next_call(draft: Draft, number: int) -> Call | None:
     parcel = draft.view.fulfillments[number]
     if parcel.open or parcel.handed_over or parcel.stood_down:
         return None
-    if parcel.picking and parcel.pick:
+    if parcel.picking and parcel.pick:  # a warehouse service has the parcel
         return draft.take(Step.STAND_DOWN, number)
     was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
     picks = [call.answer for call in draft.of_step(Step.PICK, number)]
@@ -278,8 +277,8 @@ def _unconfirmed_contents(before: Draft, replayed: Draft, response: outside.Lost
     view = replayed.view
     for number in _shipped_after_a_change(before, view):
         yield f"a label or pick was replaced before parcel {number} shipped, so the order may have been edited"
-    left = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
-    unpaid = [number for number in left if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
+    dispatched = [number for number, parcel in sorted(view.fulfillments.items()) if parcel.handed_over or parcel.pick]
+    unpaid = [number for number in dispatched if not view.payment.is_paid(fulfillment_id(view.order_id, number))]
     confirmed, captures = _match_captures(replayed)
     if captures:  # one capture can pay for several parcels, and Stripe reports the key of only the last one
         captured = sum(amount.amount for _, amount in captures) + _captured_without_key(replayed, response)

@@ -52,7 +52,7 @@ def recover_first(view: OrderView, key: JobKey, context: Context) -> StepResult 
         return StepResult(failed=f"the database was restored, and {doubts}. Retry this job only if it is still needed")
     if reversal := _start_lost_reversal(view, key, context):
         return StepResult(changes=reversal)
-    return _instead_of_dispatch(view, key, context) if recovery.shipped else None
+    return _instead_of_dispatch(view, key, context) if recovery.shipped else None  # the check found lost shipments
 
 
 def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Changes:
@@ -74,7 +74,7 @@ def _start_lost_reversal(view: OrderView, key: JobKey, context: Context) -> Chan
 
 
 def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
-    """Keep the job from sending goods that may have left, or from taking the calls of a lost parcel for its own.
+    """Keep the job from sending goods that may have left, or from reusing the idempotency keys of a lost parcel.
 
     If only some goods have left, hold the order until staff report which. If all have, record the parcel as shipped,
     unless this job's own lost call can be looked up. Return None if the job may run.
@@ -92,9 +92,9 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
     if check := request_recount(view, key.part, context):
         return StepResult(changes=check)
     series = f"{fulfillment_id(key.order_id, key.part)}:{_DISPATCH_CALLS[key.step]}"
-    lost = view.process.recovery.unrecorded
-    is_last_call = f"{series}:{key.ordinal}" in lost and f"{series}:{key.ordinal + 1}" not in lost
-    return None if is_last_call else StepResult(changes=record_shipment(view, key.part, context))
+    lost_keys = view.process.recovery.unrecorded
+    repeats_last_lost_call = f"{series}:{key.ordinal}" in lost_keys and f"{series}:{key.ordinal + 1}" not in lost_keys
+    return None if repeats_last_lost_call else StepResult(changes=record_shipment(view, key.part, context))
 
 
 def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
@@ -122,7 +122,7 @@ def look_up_first(view: OrderView, result: StepResult) -> StepResult:
     """
     recovery = view.process.recovery
     # The check misses the payment of a lost edit if several lost edits without a payment precede it.
-    if recovery.restored_at and edit_of(result.request):
+    if recovery.restored_at and edit_of(result.request):  # a call for an edit's payment
         return replace(result, inquire=True)
     if recovery.restored_at is None or not isinstance(result.request, outside.ParcelRequest | outside.PickRequest):
         return result

@@ -5,7 +5,7 @@ the order and notes the parcel's number, which may belong to other goods once th
 therefore dispatches nothing until staff have reported each of these parcels, unless the captures show that all goods left.
 """
 
-from orderwright.domain.payment.surcharge import is_capture_id
+from orderwright.domain.payment import surcharge
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.capture_amounts import (
     outstanding_value,
@@ -32,7 +32,8 @@ def unrecorded_parcels(view: OrderView) -> list[int]:
 
 def have_all_goods_left(view: OrderView) -> bool:
     """Return whether the lost captures paid for all remaining goods. They do not show whether a free unit left."""
-    has_lost_capture = unused_credit(view) > 0 and not all(map(is_capture_id, view.payment.external_captures))
+    # A lost capture that matched no parcel is recorded as an external capture, and so becomes unused credit.
+    has_lost_capture = unused_credit(view) > 0 and not all(map(surcharge.is_capture_id, view.payment.external_captures))
     has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
     return has_lost_capture and not has_free_line and outstanding_value(view).amount == 0
 
@@ -48,10 +49,10 @@ def _is_reported_as(view: OrderView, number: int, other: int) -> bool:
     A parcel that the backup contains has the same number at the providers, unless it was withdrawn.
     """
     recovery = view.process.recovery
-    report = view.fulfillments[other]
+    reported = view.fulfillments[other]
     noted_at = recovery.shipped[number]
-    left_at = report.as_shipped().left_at
-    is_digital = not (report.created and report.created.warehouse)
+    left_at = reported.as_shipped().left_at
+    is_digital = not (reported.created and reported.created.warehouse)
     if is_digital or left_at is None or left_at < noted_at:
         return False
     in_backup = {
@@ -66,6 +67,7 @@ def _is_reported_as(view: OrderView, number: int, other: int) -> bool:
 
 def _unexplained_captures(view: OrderView) -> int:
     """Return the captured money that no recorded shipment explains. The payment of an edit is no sign of a shipment."""
-    for_edits = sum(amount.amount for key, amount in view.payment.external_captures.items() if is_capture_id(key))
+    captures = view.payment.external_captures
+    for_edits = sum(amount.amount for key, amount in captures.items() if surcharge.is_capture_id(key))
     shipped_unpaid = value_handed_over(view).amount - value_paid(view).amount
     return unused_credit(view) - for_edits - shipped_unpaid

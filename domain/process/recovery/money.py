@@ -42,7 +42,7 @@ def reserve_all_keys(draft: Draft) -> None:
     """Keep the order from using any of the lost payment keys, without recording their money."""
     for step in STEPS:
         for call in draft.take_each(step):
-            _reserve(draft, call)
+            _reserve_key(draft, call)
 
 
 def record_first_authorization(draft: Draft) -> None:
@@ -104,7 +104,7 @@ def _record_authorization(draft: Draft, call: Call) -> None:
         )
     token = view.order.payment_token
     started = payments.AuthorizationStarted(key=call.key, ordinal=call.job.ordinal, amount=amount, token=token, at=now)
-    _add(draft, started)
+    _add_event(draft, started)
     _conclude(draft, call)
 
 
@@ -118,7 +118,7 @@ def _conclude(draft: Draft, call: Call) -> None:
 
 
 def _next_capture(draft: Draft, following: Call | None) -> Call | None:
-    """Return a capture on the current authorization, preferring one that matches its parcel's value."""
+    """Return a capture made before the `following` authorization, preferring one that matches its parcel's value."""
     payment = draft.view.payment
     outstanding = outstanding_value(draft.view).amount
 
@@ -127,7 +127,7 @@ def _next_capture(draft: Draft, following: Call | None) -> Call | None:
             return True
         if not isinstance(call.answer, outside.PaymentCaptured):
             return False
-        if call.lost.payment:
+        if call.lost.payment:  # the provider reports which authorization the capture used
             return call.lost.payment == payment.reference
         # A new authorization is for the amount that was still unpaid.
         unpaid = following.answer.amount.amount if isinstance(following.answer, outside.PaymentAuthorized) else 0
@@ -152,13 +152,13 @@ def _record_capture(draft: Draft, call: Call) -> None:
     now = draft.context.now
     answer = call.answer
     if not isinstance(answer, outside.PaymentCaptured):
-        _reserve(draft, call)
+        _reserve_key(draft, call)
     elif _pays_for_parcel(draft, call):
-        last = answer.amount == outstanding_value(view)
+        last = answer.amount == outstanding_value(view)  # no other capture follows
         started = payments.CaptureStarted(
             key=call.key, ordinal=call.job.ordinal, fulfillment_id=call.subject, amount=answer.amount, at=now, last=last
         )
-        _add(draft, started)
+        _add_event(draft, started)
         _conclude(draft, call)
     else:
         reference = call.lost.payment or view.payment.reference or ""
@@ -170,19 +170,19 @@ def _record_capture(draft: Draft, call: Call) -> None:
             from_authorization=min(answer.amount.amount, remainder),
             at=now,
         )
-        _add(draft, captured)
-        _reserve(draft, call, capture_id=captured.capture_id)
+        _add_event(draft, captured)
+        _reserve_key(draft, call, capture_id=captured.capture_id)
 
 
 def _record_void(draft: Draft, call: Call) -> None:
     """Record a lost void if it released money, and otherwise only reserve its key."""
     now = draft.context.now
     if draft.view.payment.remainder() <= 0 or not isinstance(call.answer, outside.PaymentVoided):
-        _reserve(draft, call)
+        _reserve_key(draft, call)
         return
     if outstanding_value(draft.view).amount:  # the remaining goods need a new authorization
         draft.apply(on_payment(draft.view, payments.RecordExpiring(at=now)))
-    _add(draft, payments.VoidStarted(key=call.key, ordinal=call.job.ordinal, at=now))
+    _add_event(draft, payments.VoidStarted(key=call.key, ordinal=call.job.ordinal, at=now))
     _conclude(draft, call)
 
 
@@ -195,12 +195,12 @@ def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
         now = draft.context.now
         known = {*payment.external_refunds, *(share.reference for _, _, share in payment.shares())}
         if not isinstance(answer, outside.PaymentRefunded) or answer.reference in known:
-            _reserve(draft, call)
+            _reserve_key(draft, call)
         elif number := _approved_refund(payment, call, answer, restored_at):
             started = payments.RefundStarted(
                 key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
             )
-            _add(draft, started)
+            _add_event(draft, started)
             _conclude(draft, call)
         else:
             receipt = payment.receipts.get(call.subject)
@@ -208,8 +208,8 @@ def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
             refunded = payments.RefundedExternally(
                 payment=call.lost.payment or recorded or "", reference=answer.reference, amount=answer.amount, at=now
             )
-            _add(draft, refunded)
-            _reserve(draft, call)
+            _add_event(draft, refunded)
+            _reserve_key(draft, call)
             unexplained.append(call)
     return unexplained
 
@@ -223,10 +223,10 @@ def _approved_refund(
     """
     for number, parcel, share in payment.shares():
         refund = payment.refunds[number]
-        same = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, paid.amount)
+        matches_call = (parcel, share.ordinal, share.amount) == (call.subject, call.job.ordinal, paid.amount)
         is_in_backup = refund.approved_at is not None and refund.approved_at < restored_at
         is_repeated = refund.request_digest == paid.request_digest and refund.request_digest not in {"", NO_KEY}
-        if same and share.is_unsent() and (is_in_backup or is_repeated):
+        if matches_call and share.is_unsent() and (is_in_backup or is_repeated):
             return number
     return 0
 
@@ -240,7 +240,7 @@ def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None
         draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
 
 
-def _reserve(draft: Draft, call: Call, capture_id: str = "") -> None:
+def _reserve_key(draft: Draft, call: Call, capture_id: str = "") -> None:
     """Keep the order from using the call's key again, and note the money that a refund or a capture moved with it."""
     answer = call.answer
     reserved = payments.ReservedKey(
@@ -254,8 +254,8 @@ def _reserve(draft: Draft, call: Call, capture_id: str = "") -> None:
         )
     elif capture_id and isinstance(answer, outside.PaymentCaptured):
         reserved = replace(reserved, amount=answer.amount, reference=answer.reference)
-    _add(draft, payments.PaymentKeysReserved(keys=(reserved,), at=draft.context.now))
+    _add_event(draft, payments.PaymentKeysReserved(keys=(reserved,), at=draft.context.now))
 
 
-def _add(draft: Draft, event: payments.PaymentEvent) -> None:
+def _add_event(draft: Draft, event: payments.PaymentEvent) -> None:
     draft.apply(((payment_stream(draft.view.order_id), (event,)),))

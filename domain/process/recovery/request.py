@@ -36,8 +36,8 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
     all_ids = [fulfillment_id(view.order_id, number) for number in view.fulfillments]  # a withdrawn one may have left
     captures = {**payment.captured, **payment.external_captures}
     unsent = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
-    prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []
-    of_edits = {item.reference for item in payment.surcharges.values()}
+    prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []  # the checkout captured the payment
+    surcharges = {item.reference for item in payment.surcharges.values()}
     edit = view.order.editing
     next_edit = len(view.order.edits) + 1 if view.has_unshipped_goods() else 0
     return outside.FindLostCalls(
@@ -48,7 +48,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         next_ordinals=dict(_next_ordinals(view)),
         due=value_ordered(view, original=True),
         tokens=view.order.payment_tokens(),
-        payments=tuple(sorted(payment.references(), key=lambda reference: reference not in of_edits)),
+        payments=tuple(sorted(payment.references(), key=lambda reference: reference not in surcharges)),  # edits first
         uncaptured=() if payment.taken else tuple(parcel for parcel in all_ids if not payment.is_paid(parcel)),
         captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
         refund_ordinals=(*unsent, payment.refund_runs + 1),

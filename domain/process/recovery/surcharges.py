@@ -51,8 +51,8 @@ def record_surcharges(draft: Draft) -> None:
                 )
             continue
         if isinstance(answer, outside.PaymentAuthorized):  # a checkout may have authorized more than the edit needed
-            captures = [c.answer for c in draft.of_step(Step.SURCHARGE, number)]
-            captured = next((c.amount for c in captures if isinstance(c, outside.PaymentCaptured)), answer.amount)
+            later = [other.answer for other in draft.of_step(Step.SURCHARGE, number)]
+            captured = next((item.amount for item in later if isinstance(item, outside.PaymentCaptured)), answer.amount)
             answer = replace(answer, amount=surcharge.amount if surcharge else captured)
         if surcharge is None or surcharge.open_key != call.key:
             draft.apply(((payment_stream(draft.view.order_id), _start_events(draft, call, answer)),))
@@ -67,17 +67,17 @@ def _start_events(draft: Draft, call: Call, answer: outside.Answer) -> tuple[pay
     now = draft.context.now
     key = call.key
     surcharge = view.payment.surcharges.get(number)
-    first = key_of(view.order_id, number, "authorize")
+    auth_key = key_of(view.order_id, number, "authorize")
     amount = surcharge.amount if surcharge else replace(view.placed.total, amount=0)
     amount = getattr(answer, "amount", amount)
     events: list[payments.PaymentEvent] = []
     if surcharge is None:
-        events.append(payments.AuthorizationStarted(key=first, ordinal=1, amount=amount, at=now))
-    if key == first:
+        events.append(payments.AuthorizationStarted(key=auth_key, ordinal=1, amount=amount, at=now))
+    if key == auth_key:
         return tuple(events)
     if surcharge is None or surcharge.open == "authorize":
         events.append(
-            payments.Authorized(key=first, reference=call.lost.payment, amount=amount, expires_at=now, at=now)
+            payments.Authorized(key=auth_key, reference=call.lost.payment, amount=amount, expires_at=now, at=now)
         )
     if key == key_of(view.order_id, number, "void"):
         return (*events, payments.VoidStarted(key=key, ordinal=1, at=now))

@@ -19,7 +19,7 @@ def change_items(view: OrderView) -> Iterator[Item]:
         key = f"shop-{number}"
         advice = "Compare it with the shop, correct or cancel it, release its hold, then dismiss this item."
         actions = [dismiss_action(view, key)]
-        if not _can_stop(view):
+        if not _can_stop_goods(view):
             if not has_shipped(view):
                 return
             advice = "Goods have shipped. Compare them with the order in the shop, then dismiss this item."
@@ -41,21 +41,21 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
         hold = f'"{conflict_hold_label(conflict.hold)}"'
-        if conflict.hold and _can_stop(view) and conflict.is_shipped:
+        if conflict.hold and _can_stop_goods(view) and conflict.is_shipped:
             advice = (
                 "If the goods have left, cancel them here, and write them off if they came from your stock. "
                 f"Release the hold {hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
-        elif conflict.hold and _can_stop(view) and conflict.is_payment_in_doubt:
+        elif conflict.hold and _can_stop_goods(view) and conflict.is_payment_in_doubt:
             advice = (
                 "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order. Release "
                 f"the hold {hold} only for goods that must still ship."
             )
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
             actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
-        elif conflict.hold and _can_stop(view):
+        elif conflict.hold and _can_stop_goods(view):
             advice = "Compare the order with the shop. Cancel it, or correct it, before you release its hold."
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
             actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
@@ -71,7 +71,7 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
 
 
 def restock_items(view: OrderView) -> Iterator[Item]:
-    """Yield the returns that the connector has opened, until their goods arrive."""
+    """Yield the returns that the shop connector opened for a refund with a restock, until their goods arrive."""
     for number, item in view.returns.by_number.items():
         if item.status is ReturnStatus.APPROVED and view.process.shop.is_connector(item.opened.by):
             units = format_units(as_ordered(view.placed.bundles, item.opened.units))
@@ -86,5 +86,5 @@ def restock_items(view: OrderView) -> Iterator[Item]:
             )
 
 
-def _can_stop(view: OrderView) -> bool:
+def _can_stop_goods(view: OrderView) -> bool:
     return can_still_ship(view) and view.can_cancel()

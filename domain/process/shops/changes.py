@@ -16,11 +16,11 @@ def can_still_ship(view: OrderView) -> bool:
 def has_shipped(view: OrderView) -> bool:
     """Return whether any physical goods have left or certainly will."""
     shipped = view.handed_over()
-    return any(part.warehouse and part.fulfillment_id in shipped for part in view.order.assignments)
+    return any(parcel.warehouse and parcel.fulfillment_id in shipped for parcel in view.order.assignments)
 
 
 def was_imported_unpaid(view: OrderView) -> bool:
-    return any(part.by.endswith(UNPAID_SUFFIX) for part in view.placed.settled)
+    return any(payment.by.endswith(UNPAID_SUFFIX) for payment in view.placed.settled)
 
 
 def needs_review(view: OrderView, change: ShopChange) -> bool:

@@ -26,16 +26,16 @@ __all__ = ["Context", "StepResult", "StockBook", "can_resolve", "resolve_manuall
 
 
 def begin(view: OrderView, job: Job, context: Context) -> StepResult:
-    """Start a step and return its events and its request, if any.
+    """Start a step and return its events and its request, if any. It is finished once it is no longer scheduled.
 
-    The step is finished when the process manager no longer schedules it.
+    After a database restore, or if the payment may have changed at the provider, a comparison must come first.
     """
-    wait = recovery.recover_first(view, job.key, context) if context.restore else None
-    if wait is not None:
-        return wait
-    sync = sync_first(view, job.key, context) if context.policy.sync_payments else None
-    if sync is not None:
-        return sync
+    recovery_result = recovery.recover_first(view, job.key, context) if context.restore else None
+    if recovery_result is not None:
+        return recovery_result
+    sync_request = sync_first(view, job.key, context) if context.policy.sync_payments else None
+    if sync_request is not None:
+        return sync_request
     result = DEFINITIONS[job.key.step].begin(view, job.key, context)
     return recovery.look_up_first(view, result) if context.restore else result
 
@@ -46,7 +46,7 @@ def conclude(view: OrderView, job: Job, response: outside.Answer, context: Conte
     if handler is None:
         raise unexpected_response(job.key, response)
     if isinstance(response, outside.Pending) and job.key.step is Step.SURCHARGE:
-        response = edit_steps.stop_waiting(view, job.key, response, context)
+        response = edit_steps.stop_waiting(view, job.key, response, context)  # an overdue checkout counts as declined
     # The sync step polls a pending refund. Polling it here would block the order's other payment operations.
     if isinstance(response, outside.Pending) and not (job.key.step is Step.REFUND and context.policy.sync_payments):
         return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
@@ -77,7 +77,6 @@ def stock_to_begin(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]
 
 
 def stock_to_conclude(view: OrderView, key: JobKey) -> set[str]:
-    """Return the stock streams that `conclude` needs for this job."""
     streams = DEFINITIONS[key.step].stock_to_conclude
     return streams(view, key.part) if streams else set()
 

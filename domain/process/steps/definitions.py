@@ -28,7 +28,6 @@ class ManualResolution:
     build_response: Callable[[OrderView, JobKey, str, Context], Answer]
     """Builds the service's response from the reference that the operator entered."""
     record_not_done: Callable[[OrderView, JobKey, str, Context], Changes]
-    """Records that the call had no effect."""
     if_happened: str
     if_not: str
     needs_reference: bool = True
@@ -52,11 +51,10 @@ class StepDefinition:
     runs_while_blocked: bool
     """Whether it may start while a dead-lettered job blocks the order, as compensations must."""
     failure_blocks_order: bool = True
-    """Whether a dead-lettered job of this step blocks the order."""
     manual: ManualResolution | None = None
     """Required if the step records a `*Started` event before it calls the external service."""
     implied_by: Step | None = None
-    """A worker that runs that step also runs this one, which step lists written for earlier releases do not name."""
+    """A worker that runs that step also runs this one, so that step lists from earlier releases keep working."""
 
 
 DEFINITIONS: Mapping[Step, StepDefinition] = {
@@ -317,5 +315,5 @@ DEPENDENCY: Mapping[Step, str] = {
 
 
 def is_payment(step: Step) -> bool:
-    """Return whether the step changes the order's own payment at the gateway."""
+    """Return whether the step authorizes, captures, voids or refunds the order's payment, except `surcharge`."""
     return DEFINITIONS[step].dependency == "payment" and step not in {Step.SYNC, Step.RECOVER, Step.SURCHARGE}

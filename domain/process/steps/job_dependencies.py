@@ -23,8 +23,8 @@ def dependency_of(job: Job | DesiredJob | JobRow) -> str:
 class JobFilter(list[Step]):
     """A list of steps that selects only some of their jobs. A plain sequence of steps selects all of them.
 
-    `only` is the required value of a job's `dependency` field, or None. `excluded` lists values of that field, and the
-    steps whose jobs are excluded if the field is empty.
+    A job's `dependency` field is empty unless it names a service. Unless `only` is None, the field must equal it.
+    `excluded` must not contain the field or, if the field is empty, the job's step.
     """
 
     def __init__(self, steps: Iterable[Step], *, only: str | None = None, excluded: Iterable[str] = ()) -> None:
@@ -34,7 +34,6 @@ class JobFilter(list[Step]):
 
     @classmethod
     def of(cls, steps: Sequence[Step]) -> "JobFilter":
-        """Return `steps` as a filter."""
         return steps if isinstance(steps, JobFilter) else cls(steps)
 
 

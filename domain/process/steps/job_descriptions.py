@@ -13,8 +13,8 @@ _STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID}
 
 def describe_job(view: OrderView, job: JobKey) -> str:
     """Return a verb phrase that names the job's custom step, parcel, return or edit."""
-    part = job.part - FIRST_TIMER_PART if job.step is Step.EXPIRE else job.part
-    task = task_of(view, part, job.ordinal) if job.step in _CUSTOM_STEP_VERBS else None
+    parcel = job.part - FIRST_TIMER_PART if job.step is Step.EXPIRE else job.part
+    task = task_of(view, parcel, job.ordinal) if job.step in _CUSTOM_STEP_VERBS else None
     if task:
         return f"{_CUSTOM_STEP_VERBS[job.step]} the step {task.label}"
     subject = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}.get(job.step, "parcel")

@@ -2,9 +2,8 @@
 
 This applies to external service calls with an unknown result, and to parcels that are stuck in transit.
 
-If the operator reports that a call succeeded, this module records the same events as for a successful response. If the
-operator reports that the call had no effect, this module records that report. In the second case, the operator can then
-cancel the order or retry the call. The retry uses a new idempotency key.
+A call that succeeded gets the same events as with a successful response. After a call that had no effect, the operator
+can cancel the order, or retry the call with a new idempotency key.
 """
 
 from orderwright.domain import payment as payments
