@@ -41,7 +41,7 @@ class DismissItem(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.item in view.process.dismissed:
             return ()
-        if self.item not in _unlisted_keys(view):
+        if self.item not in _other_dismissible_keys(view):
             item = _find(order_items(view), self.item, "open item with the key")
             if not item.dismissible:
                 raise CommandRefused(f"this problem cannot be dismissed. {item.action.removesuffix('.')}", field="item")
@@ -95,7 +95,7 @@ class SettleMoneyOwed(OrderCommand):
         return _find(money_owed(view), self.item, "amount owed with the key")
 
 
-def _unlisted_keys(view: OrderView) -> set[str]:
+def _other_dismissible_keys(view: OrderView) -> set[str]:
     """Return what `order_items` omits: unknown SKUs, which depend on the stock, and checks that await the packer."""
     keys = {item.key for item in possible_unknown_skus(view).values()}
     for number in view.fulfillments:

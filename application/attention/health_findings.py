@@ -65,17 +65,12 @@ def run_checks(query: AttentionQuery) -> Iterator[Finding]:
                 fix = f"{item.action} Run: {item.command}"
                 yield Finding(check=f"breaker {item.key}", state=check.severity, why=item.detail, fix=fix)
         elif kind is Kind.DEAD_LETTER:
-            yield Finding(
-                check=check.check_id,
-                state=check.severity,
-                why=str(counts[kind]),
-                fix="review the dead letters with `orderwright dlq list`",
-            )
+            fix = "review the dead letters with `orderwright dlq list`"
+            yield Finding(check=check.check_id, state=check.severity, why=str(counts[kind]), fix=fix)
         else:
             fix = f"{items[0].action} {items[0].command}"
-            yield Finding(
-                check=check.check_id, state=check.severity, why=_describe_problems(kind, items, counts[kind]), fix=fix
-            )
+            why = _describe_problems(kind, items, counts[kind])
+            yield Finding(check=check.check_id, state=check.severity, why=why, fix=fix)
 
 
 def _describe_problems(kind: Kind, items: Sequence[AttentionItem], count: int) -> str:

@@ -36,7 +36,7 @@ MAX_LAG_S = 30.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AttentionItem:
-    """A problem, the next step in words and as actions, and the CLI command to start with.
+    """A problem, the next step in words (`action`) and as values (`actions`), and the CLI command to start with.
 
     For a circuit breaker, `key` is the service name, and `detail` describes its state.
     """
@@ -67,12 +67,12 @@ class AttentionQuery:
 
     models: ReadModels
     breakers: BreakerControl
-    stall: Callable[[], Stall | None]
+    stall: Callable[[], Stall | None]  # why stock allocation has stalled, if it has
     projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
     overdue: Callable[[], OverdueDeliveries]
-    suppliers: Mapping[str, str]
+    suppliers: Mapping[str, str]  # by SKU, a warehouse without tracked stock that supplies it
     store: EventReader
-    is_erased: Callable[[str], bool]
+    is_erased: Callable[[str], bool]  # takes the owner of an order's personal data
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
         """Return `limit` items, newest first. The first page also starts with all breakers.
@@ -83,9 +83,9 @@ class AttentionQuery:
         cursor = _parse_cursor(after) if after else None
         rows = self.models.attention(kind, limit=limit + 1, after=cursor, stalled=stall is not None)
         if kind in {None, Kind.OVERDUE_DELIVERY}:
-            rows += [row for row in self.overdue().items(self.models) if not cursor or _position(row) < cursor]
-            rows.sort(key=_position, reverse=True)
-        breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
+            rows += [row for row in self.overdue().items(self.models) if not cursor or _sort_key(row) < cursor]
+            rows.sort(key=_sort_key, reverse=True)
+        breakers = self._breaker_items() if not after and kind in {None, Kind.BREAKER} else ()
         items = [*breakers, *(_item(self._with_possible_actions(row), stall, self.suppliers) for row in rows[:limit])]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
 
@@ -102,7 +102,7 @@ class AttentionQuery:
 
     def _with_possible_actions(self, row: AttentionRow) -> AttentionRow:
         """Apply what the row cannot know: whether a blocked order can be cancelled, and whether its data was erased."""
-        if row.kind == Kind.DISCARDED:
+        if row.kind == Kind.DISCARDED:  # a discarded dead letter blocks the order
             [view] = read_views(self.store, [row.order_id])
             restore = Action(ActionName.RESTORE_DEAD_LETTER, number=row.dead_letter_id or 0)
             if not view.can_cancel():
@@ -124,17 +124,17 @@ class AttentionQuery:
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
 
-    def _breakers(self) -> Iterator[AttentionItem]:
+    def _breaker_items(self) -> Iterator[AttentionItem]:
         for breaker in self._tripped_or_forced():
             name = breaker.dependency
             operator = next((change.who for change in self.breakers.history(name, 1)), "")
-            kind, _, subject = name.partition(":")
+            prefix, _, subject = name.partition(":")
             service = describe_service(name) if subject else f"the {name} service"
             advice = f"Check {service}; the breaker closes automatically when it recovers."
             if breaker.forced:
                 advice = "Return the breaker to automatic control."
                 action = Action(ActionName.END_BREAKER_OVERRIDE, service=name)
-            elif kind == "shop":
+            elif prefix == "shop":
                 action = Action(ActionName.CHECK_SHOP, service=subject)
             else:
                 action = Action(ActionName.SHOW_BREAKER, service=name)
@@ -162,7 +162,7 @@ def _describe(breaker: BreakerView, operator: str) -> str:
 
 
 def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) -> AttentionItem:
-    """Build the item. A row of an order's own rules has its texts; the other kinds get them here."""
+    """Build the item. The kinds below have incomplete rows, in which the meaning of `subject` depends on the kind."""
     kind = Kind(row.kind)
     problem = row.problem
     advice = row.action
@@ -212,7 +212,7 @@ def _item(row: AttentionRow, stall: Stall | None, suppliers: Mapping[str, str]) 
     )
 
 
-def _position(row: AttentionRow) -> tuple[datetime, str, str]:
+def _sort_key(row: AttentionRow) -> tuple[datetime, str, str]:
     return row.since.astimezone(UTC), row.order_id, row.key
 
 

@@ -42,7 +42,7 @@ class CommandContext(Context, frozen=True, kw_only=True):
     history: Sequence[RecordedEvent] = ()
     """The order's events, for comparing a repeated request with details that the order's state does not keep."""
     bookings: Sequence[tuple[str, int, BookingEvent]] = ()
-    """The stream, version and event of each stock booking since units were removed from a box of the order."""
+    """The stream, version and event of each stock booking of a SKU since it was removed from a parcel of the order."""
 
     def recorded(self, kind: type[T]) -> list[T]:
         """Return the order's stored events of one type, oldest first."""

@@ -65,7 +65,7 @@ class CommandHandler:
 
         def attempt() -> CommandResult:
             if isinstance(command, OrderCommand):
-                return self._on_order(command, key, _meta(command, key, actor), expect, dry_run=dry_run)
+                return self._attempt_order_command(command, key, actor, expect, dry_run=dry_run)
             result, appended = self.stock_handler(actor=actor, key=key, dry_run=dry_run).execute(command, expect)
             if appended:
                 self._wake_workers(appended)
@@ -98,21 +98,23 @@ class CommandHandler:
             raise NotFound(f"there is no order {decode_id(order_id)}")
         return view, history
 
-    def _on_order(
-        self, command: OrderCommand, key: str, meta: Meta, expect: Effect | None, *, dry_run: bool
+    def _attempt_order_command(
+        self, command: OrderCommand, key: str, actor: str, expect: Effect | None, *, dry_run: bool
     ) -> CommandResult:
-        """Make one attempt: answer a repeated request from the history, or else decide and append."""
+        """Answer a repeated request from the history, or else decide and append."""
+        identity = command_id(command, key)
+        meta = Meta(command_id=identity, causation_id=identity, actor=actor)
         view, history = self._load(encode_id(command.order_id))
         earlier = find_earlier(command, key, history)
         linked = read_replacements(self.store, view) if command.links_replacements else {}
         # A repeated request must name the same orders as the first one, so it gets the order as it was then.
         if named := sorted(command.linked_orders(earlier.before if earlier else view)):
             linked |= {other.order_id: other for other in read_views(self.store, named)}
-        since = {} if earlier else removal_times(view)
+        removed_at = {} if earlier else removal_times(view)  # by stock stream, the first removal from a parcel
         context = CommandContext(
             now=self.now(),
             policy=self.policy,
-            actor=meta.actor,
+            actor=actor,
             key_store=self.key_store,
             dry_run=dry_run,
             request_id=meta.command_id if key else "",
@@ -121,7 +123,7 @@ class CommandHandler:
             recipes={} if earlier else self.store.bundles.recipes(command.new_skus(view)),
             product_names=self.product_names,
             history=history,
-            bookings=self.store.stock.bookings(self.store.stock.versions_before(since)) if since else (),
+            bookings=self.store.stock.bookings(self.store.stock.versions_before(removed_at)) if removed_at else (),
         )
         if earlier:
             return _repeated_result(command, key, earlier, view, context)
@@ -163,7 +165,8 @@ class CommandHandler:
         streams = sorted(stock_streams.union(new_sku_streams))
         with ExitStack() as stack:
             if streams or context.linked:
-                cache = self._read_stock(streams, dry_run=context.dry_run)
+                cache = StockCache(self.store.stock, self.store.now, save_snapshots=not context.dry_run)
+                cache.read(streams)
                 transaction = stack.enter_context(self.store.transaction())
                 target = transaction
                 orders = [view.order_id, *context.linked]
@@ -178,16 +181,17 @@ class CommandHandler:
             waits_elsewhere = not backordered_stock(change.after).issubset(streams)
             affects_other_warehouses = waits_elsewhere or context.stock.has_freed_units()
             if affects_other_warehouses and stock_streams != at_all_warehouses(stock_streams, self.warehouses):
-                raise _MoreStockNeeded
-            waiting = context.stock.newly_fillable_orders(mark=0)  # since the stock was read
-            result = _order_result(command, change, waiting, context)
+                raise _MoreStockNeeded  # the caller repeats this with the stock of all warehouses
+            fillable_orders = context.stock.newly_fillable_orders(mark=0)  # since the stock was read
+            result = _order_result(command, change, fillable_orders, context)
             require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
             meta = structs.replace(meta, correlation_id=view.order_id, audit=command.audit_type(change))
             requests = requests_for(change, context.linked, self.policy, meta, versions)
-            requests[0] = structs.replace(requests[0], due_now=list(dict.fromkeys([*requests[0].due_now, *waiting])))
-            reach("before_command")
+            allocate_now = list(dict.fromkeys([*requests[0].due_now, *fillable_orders]))
+            requests[0] = structs.replace(requests[0], due_now=allocate_now)
+            reach("before_command")  # a crash point for fault tests
             append(target, requests)
         self._wake_workers(requests)
         return result
@@ -197,19 +201,9 @@ class CommandHandler:
         skus = skus | {part.sku for sku in skus for part in context.recipes.get(sku, ())}
         return [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
 
-    def _read_stock(self, streams: Sequence[str], *, dry_run: bool) -> StockCache:
-        cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
-        cache.read(streams)
-        return cache
-
     def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
         due = [(job.key.step, job.key.order_id) for request in requests for job in request.new_jobs if job.due is None]
         self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
-
-
-def _meta(command: OrderCommand, key: str, actor: str) -> Meta:
-    identity = command_id(command, key)
-    return Meta(command_id=identity, causation_id=identity, actor=actor)
 
 
 class _MoreStockNeeded(Exception):
@@ -233,12 +227,12 @@ def _repeated_result(
 
 
 def _order_result(
-    command: OrderCommand, change: Transition, replanned: Sequence[str], context: CommandContext
+    command: OrderCommand, change: Transition, fillable_orders: Sequence[str], context: CommandContext
 ) -> CommandResult:
     status = command.status(change)
     effect = Effect()
     if status is Status.APPLIED:
-        other_orders = tuple(sorted(map(decode_id, replanned)))
+        other_orders = tuple(sorted(map(decode_id, fillable_orders)))
         effect = replace(command.effect(change), stock=stock_changes(change.events), other_orders=other_orders)
     stored = [event for _, event in change.events]
     if not stored:  # nothing changed, so the notice compares the request with what earlier commands stored

@@ -4,7 +4,7 @@ import re
 
 from orderwright.domain.id_encoding import MAX_ID_LENGTH
 
-_QUOTED = re.compile(r'"(?! )((?:[^"\\]|\\["\\])+)(?<! )"')  # with an outer space, a key has no plain spelling
+_QUOTED = re.compile(r'"(?! )((?:[^"\\]|\\["\\])+)(?<! )"')  # a key that starts or ends in a space stays quoted
 
 
 def unquote_key(key: str) -> str:

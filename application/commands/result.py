@@ -40,7 +40,7 @@ class TooLate(CommandRefused):
 
 
 class _Summary:
-    """A value whose format specification is the sign between a quantity and its SKU. The default is `x`."""
+    """A value that formats as a summary. A format specification (`times`) replaces the `x` in `2 x CUP`."""
 
     __slots__ = ()
 

@@ -42,7 +42,7 @@ class StockPlan:
     based_on: Mapping[str, int] = field(default_factory=dict)
     """The versions of the streams that the plan depends on. Only order processing may have changed them since."""
     counted_parcels: Collection[str] = ()
-    """The fulfillment IDs of the parcels whose units a count cannot have missed."""
+    """The IDs of the parcels whose packed units a write-off cannot have overlooked, so that nobody must check them."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class StockCommand(ABC):
     explanations: ClassVar[tuple[str, ...]] = ()
     """The fields in which a repeat may differ. Its result says that the first values are kept."""
     delays_allocation: ClassVar[bool] = False
-    """Whether backorders wait for the consolidation window before they get the command's units."""
+    """Whether backordered orders wait for their other SKUs (`consolidation_window`) before they get these units."""
 
     warehouse: str
     sku: str
@@ -68,7 +68,7 @@ class StockCommand(ABC):
         return stock_stream(warehouse or self.warehouse, id_encoding.encode_id(self.sku))
 
     def refuse_bundle(self, bundles: Collection[str]) -> None:
-        if self.stream() in bundles:
+        if self.stream() in bundles:  # the streams that `StockContext.new_bundles` returned
             raise CommandRefused(f"{self.sku} is a bundle, and only its components have stock", field="sku")
 
     def idempotency_key(self, key: str, /) -> str:
@@ -95,8 +95,6 @@ class StockCommand(ABC):
 
 @dataclass(frozen=True)
 class StockQuantityCommand(StockCommand, ABC):
-    """A stock command with a number of units."""
-
     quantity: int
 
     def __post_init__(self) -> None:

@@ -45,17 +45,17 @@ class StockHandler:
     ) -> tuple[CommandResult, Sequence[AppendRequest]]:
         """Return the result and the requests that were appended."""
         parts = command.parts() if isinstance(command, StockBatchCommand) else [command]
-        kept = "; ".join(f"the {name} of the first request is kept" for name in parts[0].explanations)
-        duplicate = CommandResult(status=Status.DUPLICATE, notice=kept)
-        missing = self._not_booked(parts)
-        if not missing:
+        notice = "; ".join(f"the {name} of the first request is kept" for name in parts[0].explanations)
+        duplicate = CommandResult(status=Status.DUPLICATE, notice=notice)
+        unbooked = self._not_booked(parts)
+        if not unbooked:
             return duplicate, ()
-        is_delayed = isinstance(command, StockCommand) and command.delays_allocation  # a batch awaits no further SKU
+        is_delayed = isinstance(command, StockCommand) and command.delays_allocation  # a batch brings all its SKUs
         delay = self.policy.consolidation_window if is_delayed else timedelta(0)
         try:
-            booking = self._book(missing, delay, expect)
+            booking = self._book(unbooked, delay, expect)
         except CommandRefused:
-            if not self._not_booked(missing):  # a concurrent call with this key took the units
+            if not self._not_booked(unbooked):  # a concurrent call with this key took the units
                 return duplicate, ()
             raise
         return _result(booking), () if self.dry_run else booking.requests
@@ -67,7 +67,7 @@ class StockHandler:
             if spelling or parts[0].idempotency_key(""):  # the caller gave a key, or the command has its own
                 ids = [(part.stream(), _command_id(part, spelling)) for part in parts]
                 found = self.store.stock.booked(ids)
-                events = [found.get(name, event) for (_, name), event in zip(ids, events, strict=True)]
+                events = [found.get(command_id, event) for (_, command_id), event in zip(ids, events, strict=True)]
         return events
 
     def context(self, parts: Sequence[StockCommand]) -> tuple[StockCache, StockContext]:

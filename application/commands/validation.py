@@ -23,7 +23,6 @@ def one_of(kind: type[E], value: str, field: str = "reason") -> E:
 
 
 def positive(value: int, field: str) -> int:
-    """Require an integer of at least 1."""
     if type(value) is not int or value < 1:
         raise CommandRefused(f"must be a whole number of at least 1, not {value!r}", field=field)
     return value

@@ -54,14 +54,14 @@ class PartitionBalancer:
         self._next_poll_at = float("-inf")
         self._member_lease: Lease | None = None
         self._member_number = 0
-        self._members: Sequence[int] = ()
+        self._members: Sequence[int] = ()  # the numbers of all members at the last rebalance
         self._held: dict[str, Lease] = {}
         self._free_since: dict[str, float] = {}
         self._taken_over: dict[str, float] = {}  # partitions held beyond the quota, each with the time when that ends
         self._on_standby = False
 
     def held(self) -> Mapping[str, Grant]:
-        """Return the partitions that this process owns, by name.
+        """Rebalance if that is due, and return the partitions that this process owns, by name.
 
         Raises `StoreUnavailable` if it owns none and the lease store is unavailable.
         """
@@ -87,7 +87,6 @@ class PartitionBalancer:
         self._next_poll_at = float("-inf")
 
     def close(self) -> None:
-        """Release all leases."""
         self._held = {}
         self._member_lease = None
         self._leases.close()
@@ -95,23 +94,23 @@ class PartitionBalancer:
     def _rebalance(self) -> None:
         """Release or acquire partitions to reach this member's quota. Those that it took over do not count."""
         names = self._names()
-        taken = {row.name for row in self._leases.table.rows() if row.held}
-        rank = self._rank(taken)
-        free = [name for name in names if name not in self._held and f"{self._role}:{name}" not in taken]
+        leased = {row.name for row in self._leases.table.rows() if row.held}  # by any process, including this one
+        rank = self._rank(leased)
+        free = [name for name in names if name not in self._held and f"{self._role}:{name}" not in leased]
         self._taken_over = {
             name: until for name, until in self._taken_over.items() if name in names and name in self._held
         }
-        owned = self._held.keys() - self._taken_over.keys()
-        move = plan_rebalance(names=names, held=owned, free=free, rank=rank, members=len(self._members))
-        self.drop(move.release)
-        self._acquire_many(move.acquire)
+        within_quota = self._held.keys() - self._taken_over.keys()
+        plan = plan_rebalance(names=names, held=within_quota, free=free, rank=rank, members=len(self._members))
+        self.drop(plan.release)
+        self._acquire_many(plan.acquire)
         self._take_over_unowned([name for name in free if name not in self._held])
         self._log_standby()
 
-    def _rank(self, taken: set[str]) -> int:
+    def _rank(self, leased: set[str]) -> int:
         """Return this process's rank among the members, joining first if necessary."""
         prefix = f"{self._role}-member:"
-        numbers = {int(name.removeprefix(prefix)) for name in taken if name.startswith(prefix)}
+        numbers = {int(name.removeprefix(prefix)) for name in leased if name.startswith(prefix)}
         if self._member_lease is None or self._member_lease.has_ended():
             self._member_number, self._member_lease = self._join(prefix, numbers)
         members = sorted(numbers | {self._member_number})
@@ -165,8 +164,6 @@ class PartitionBalancer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RebalancePlan:
-    """The partitions that a member should release and acquire."""
-
     release: list[str]
     acquire: list[str]
 

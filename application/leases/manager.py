@@ -97,7 +97,7 @@ class Lease:
 
 
 class LeaseManager:
-    """Manager for the leases of one process. Thread-safe; `close` releases them all.
+    """The leases of the process `name`, each valid for `time` and stored in `table`. Thread-safe.
 
     One thread renews all leases of the process three times per lease duration, and checks the liveness lock's
     connection every 250 ms. A lease is trusted for 90% of its duration, measured from just before the last renewal
@@ -126,7 +126,7 @@ class LeaseManager:
         self._held: dict[int, Lease] = {}  # by epoch
         self._lost: list[tuple[float, Lease]] = []  # leases still to release in the table, each with the earliest time
         self._renewed_at = float("-inf")
-        self._failures = 0
+        self._failed_renewals = 0
         self._stop = threading.Event()
         self._thread: threading.Thread | None = None
 
@@ -220,7 +220,7 @@ class LeaseManager:
             raise StoreUnavailable("cannot acquire a lease: the lease manager is closed")
         with self._lock:
             if self._owner is not None and not self.table.is_connected(self._owner):
-                self._renew(self._owner)  # the server may have sent a notice without disconnecting
+                self._renew(self._owner)  # a mere notice from the server also makes `is_connected` false
             if self._owner is not None and not self.table.is_connected(self._owner):
                 self._lose_all()
             if self._owner is None:
@@ -249,27 +249,27 @@ class LeaseManager:
 
     def _renew(self, owner: LeaseOwner) -> None:
         """Renew all leases. A lease acquired during the request is not lost just because the response omits it."""
-        before = list(self._held.values())
+        held_before_request = list(self._held.values())
         requested_at = self._clock()
         try:
             renewed_epochs = self.table.renew(owner, self.time)
         except StoreUnavailable as error:
-            self._failures += 1
-            if self._failures == 1:
+            self._failed_renewals += 1
+            if self._failed_renewals == 1:
                 self._log.warning("leases not renewed", reason=error.reason)
             return
-        self._failures = 0
+        self._failed_renewals = 0
         with self._lock:
             if owner is not self._owner:
                 return
-            if renewed_epochs is None:
+            if renewed_epochs is None:  # the owner's registration has expired
                 self._lose_all()
                 return
             self._renewed_at = requested_at
             for lease in list(self._held.values()):
                 if lease.epoch in renewed_epochs:
                     lease.trust(requested_at + self._trust_s)
-                elif lease in before:
+                elif lease in held_before_request:
                     self._lose(lease)
 
     def _lose_untrusted(self) -> None:

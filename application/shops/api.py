@@ -36,7 +36,7 @@ class CounterMovement(NamedTuple):
     """Units that the shop sold at its counter, as a negative `quantity`, or put back into its stock.
 
     `id` is unique in the shop and never changes. `needs_count` marks a restock that only a stock count can confirm,
-    such as the return of a parcel. It does not apply if the order was imported.
+    such as the return of a parcel. The connector ignores such a restock if the order was imported.
     """
 
     id: str
@@ -122,7 +122,7 @@ class Product:
     raw: object = field(default=None, repr=False)
 
 
-StockResult = Literal["written", "changed"] | Exception
+StockResult = Literal["written", "changed"] | Exception  # `changed`: not written, because the quantity has changed
 
 
 class ShopApi(Protocol):

@@ -23,9 +23,9 @@ class ShopCalls:
 
     def call(self, request: Callable[[], T]) -> T:
         number = next(self._numbers)
-        job = Job(JobKey(f"call-{number}", Step.SYNC), attempts=1, epoch=number)
+        job = Job(JobKey(f"call-{number}", Step.SYNC), attempts=1, epoch=number)  # breakers identify a call by its job
         self._breakers.refresh()
-        if self._name in self._breakers.limited():
+        if self._name in self._breakers.limited():  # such a breaker admits only the calls that it has granted
             self._breakers.grant(self._name, 1)
         self._breakers.admit(self._name, job)
         failure = None

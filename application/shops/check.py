@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from orderwright.application.doctor.findings import Finding, State
+from orderwright.application.doctor.findings import Finding
 from orderwright.application.imports.order_conversion import ImportOptions, mapped_service, read_service
 from orderwright.application.shops.api import Product, ShopApi
 from orderwright.application.shops.stock import SaleableStock
@@ -25,43 +25,38 @@ def check_shop(
         return
     yield from _check_shipping_methods(api, options)
     catalog = stock.classify(products)
-    problems: list[tuple[Sequence[Product], State, str, str]] = [
+    problems: list[tuple[Sequence[Product], str, str]] = [  # the products, what is wrong, and the fix
         (
             catalog.without_sku,
-            "warn",
             "have no SKU of their own, so their orders cannot be imported",
             "give each a SKU in the shop",
         ),
         (
             catalog.unknown,
-            "warn",
             "were never in stock at any warehouse, so their orders would wait",
             "receive their stock, define them as bundles, or correct the SKUs",
         ),
         (
             catalog.shared_sku,
-            "warn",
             "share a SKU, so they ship as one product and get no stock figure",
             "give each its own SKU in the shop",
         ),
         (
             [product for product in products if product.uses_parent_stock],
-            "warn",
             "use the stock of their parent product, so none is published and the shop can offer more than exists",
             "turn on Manage stock in each of these variations",
         ),
         (
             [product for product in catalog.not_counted if publishes_stock and not product.uses_parent_stock],
-            "warn",
             "have no stock count of their own in the shop, so none is published",
             "turn on stock tracking for each in the shop",
         ),
     ]
-    for found, state, why, fix in problems:
+    for found, why, fix in problems:
         if found:
             names = ", ".join(product.sku or product.name for product in found[:MAX_LISTED])
             more = f" and {len(found) - MAX_LISTED} more" if len(found) > MAX_LISTED else ""
-            yield Finding(check="SKUs", state=state, why=f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
+            yield Finding.warn("SKUs", f"{len(found)} product(s) {why}: {names}{more}", fix=fix)
     if not any(found for found, *_ in problems):
         yield Finding.ok("SKUs", f"the warehouses know all {len(products)} physical product(s)")
 
@@ -74,7 +69,7 @@ def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Fi
     except (Transient, Poison, Misconfigured) as error:
         yield Finding.warn(check, str(error), fix="let the credentials read the shipping settings")
         return
-    clear = []
+    unambiguous = []
     for method in unmapped:
         service, is_doubtful = read_service(method, options, has_address=True, is_free=False)
         if is_doubtful:
@@ -82,6 +77,6 @@ def _check_shipping_methods(api: ShopApi, options: ImportOptions) -> Iterator[Fi
             fix = "map it to standard, express or pick-up in the shop's setting shipping_methods"
             yield Finding.warn(check, why, fix=fix)
         else:
-            clear.append(f"{method!r} as {service}")
-    if clear:
-        yield Finding.ok(check, f"not mapped, and read by their names: {', '.join(clear)}")
+            unambiguous.append(f"{method!r} as {service}")
+    if unambiguous:
+        yield Finding.ok(check, f"not mapped, and read by their names: {', '.join(unambiguous)}")

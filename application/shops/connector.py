@@ -26,13 +26,14 @@ from orderwright.domain.streams import require_order_id
 
 BATCH = 50
 OVERLAP = timedelta(minutes=5)
-"""A change can appear in the shop's list later than its time says. A sweep looks back further."""
+"""How far a listing looks back, because a change can appear in the shop's list later than its time says."""
 SWEEP_INTERVAL = timedelta(hours=6)
+"""The time between sweeps. A sweep is a listing that looks back by `SWEEP_OVERLAP` and includes all open orders."""
 SWEEP_OVERLAP = timedelta(days=1)
 TIME_RESOLUTION = timedelta(seconds=2)
 """A second change within this time can leave an order's modification time as it was."""
-_NEVER = datetime.min.replace(tzinfo=UTC)
-_OWN_CHANGES = EventFilter(
+_NEVER = datetime.min.replace(tzinfo=UTC)  # as `final_before`, it makes every listed order due
+_OWN_CHANGES = EventFilter(  # the events in Orderwright that make an order due for another read
     types=type_names(
         [
             *("HandedOver", "ShipmentAccepted", "TrackingCorrected", "LinesCancelled", "CancellationRefused"),
@@ -68,14 +69,17 @@ class ShopConnector:
         stock: bool = True,
         limit_s: float = inf,
     ) -> Iterator[Entry]:
-        """Make one pass, which reads orders for `limit_s` at most. Without `poll`, it lists nothing."""
+        """Make one pass, which starts no batch of orders after `limit_s`. `since` sets the start date.
+
+        Without `poll`, the pass neither lists changes nor publishes stock. Without `stock`, it only omits the stock.
+        """
         cursor = self._cursor(since)
         # A quantity is written only if it is unchanged since this read, so the orders listed next explain all of it.
         products = self.stock.read() if stock and poll and self.stock.settings.publish_stock else None
         try:
             if poll:
-                self._list(cursor, since, lease)
-            self._follow_events(lease)
+                self._queue_shop_changes(cursor, since, lease)
+            self._queue_own_changes(lease)
             deadline = time.monotonic() + limit_s
             while time.monotonic() < deadline:
                 rows = self.store.due(self.name, BATCH)
@@ -96,10 +100,10 @@ class ShopConnector:
         cursor = self._cursor(since)
         products = self.stock.read()
         listed = (key for page in self._pages(cursor, since) for key in page.orders)
-        changed = [order_id for order_ids, _ in self._own_changes(self.open_feed()) for order_id in order_ids]
+        changed_here = [order_id for order_ids, _ in self._own_changes(self.open_feed()) for order_id in order_ids]
         rows_with_units = {(shop, row.shop_order_id): row for shop, row in self.store.units()}
         seen = set[str]()
-        for page in batches(chain(listed, self.store.pending(self.name, changed)), BATCH):
+        for page in batches(chain(listed, self.store.pending(self.name, changed_here)), BATCH):
             ids = [key for key in dict.fromkeys(page) if key not in seen]
             seen.update(ids)
             known = {row.shop_order_id: row for row in self.store.rows(self.name, ids)}
@@ -131,7 +135,7 @@ class ShopConnector:
         return ShopCursor(start=since, connected_at=now, position=min(since, now), swept_at=now)
 
     def _pages(self, cursor: ShopCursor, since: datetime | None) -> Iterator[ChangePage]:
-        """List the changes. At first and in a sweep, also list older orders that are open on either side."""
+        """List the changes. At first and in a sweep, also list open orders, and unshipped ones that came from files."""
         overlap = SWEEP_OVERLAP if _needs_sweep(cursor) else OVERLAP
         start = max(cursor.position - overlap, min(cursor.start, cursor.connected_at))
         is_catching_up = cursor.position < cursor.connected_at - OVERLAP
@@ -145,23 +149,24 @@ class ShopConnector:
                 yield ChangePage(dict.fromkeys(ids, first.now), first.now)
         yield from self.calls.stream(self.calls.api.changes(min(start, since or start)))
 
-    def _list(self, cursor: ShopCursor, since: datetime | None, lease: Lease) -> None:
+    def _queue_shop_changes(self, cursor: ShopCursor, since: datetime | None, lease: Lease) -> None:
         """Queue the changed orders, and move the cursor to the earliest time that the shop's clock showed."""
         feed = self.open_feed()
         feed.create_subscription(subscription_name(self.name), feed.head())
-        reads_again = since is not None and self.store.cursor(self.name) is not None
+        rereads_all = since is not None and self.store.cursor(self.name) is not None
         if since:  # so that the next pass repeats an interrupted listing
             self.store.save_cursor(self.name, cursor, lease.guard, is_current=False)
             self.store.wake_orders(self.name, self.store.unshipped_orders())  # no list shows a deleted order
         times = list[datetime]()
         for page in self._pages(cursor, since):
             times.append(page.now)
-            self.store.enqueue(self.name, page.orders, _NEVER if reads_again else page.now - TIME_RESOLUTION)
+            final_before = _NEVER if rereads_all else page.now - TIME_RESOLUTION
+            self.store.enqueue(self.name, page.orders, final_before)
         position = min(times)
         cursor = cursor._replace(position=position, swept_at=position if _needs_sweep(cursor) else cursor.swept_at)
         self.store.save_cursor(self.name, cursor, lease.guard, is_current=True)
 
-    def _follow_events(self, lease: Lease) -> None:
+    def _queue_own_changes(self, lease: Lease) -> None:
         feed = self.open_feed()
         for order_ids, position in self._own_changes(feed):
             self.store.wake_orders(self.name, order_ids)

@@ -9,7 +9,7 @@ from orderwright.application.submission import FieldError, OrderSubmission, Refu
 from orderwright.application.submission.parse import encode_order
 from orderwright.domain.errors import CommandRefused
 
-_PERSONAL = ("ship_to", "bill_to", "email", "phone", "note", "billing", "shipping.", "shipping_address")
+_PERSONAL_FIELDS = ("ship_to", "bill_to", "email", "phone", "note", "billing", "shipping.", "shipping_address")
 
 
 def to_submission(order: OrderSnapshot, options: ImportOptions) -> OrderSubmission:
@@ -39,7 +39,7 @@ def service_doubt(order: OrderSnapshot, options: ImportOptions) -> str:
 
 
 def _convert(order: OrderSnapshot, options: ImportOptions) -> ShopOrder:
-    reasons = set() if order.collected else {SkipReason.UNPAID}
+    reasons = set() if order.collected else {SkipReason.UNPAID}  # these replace the export's own reasons to skip it
     return convert(order.exported, replace(options, is_file=False), reasons)
 
 
@@ -48,13 +48,13 @@ def describe_refusal(refusal: CommandRefused) -> str:
         errors = refusal.errors
     else:
         errors = (FieldError(field=refusal.field or "", reason=refusal.reason),)
-    return "; ".join(f"{error.field} {_reason(error)}".strip() for error in errors[:3])[:500]
+    return "; ".join(f"{error.field} {_reason_without_personal_data(error)}".strip() for error in errors[:3])[:500]
 
 
-def _reason(error: FieldError) -> str:
+def _reason_without_personal_data(error: FieldError) -> str:
     if error.reason.startswith(GARBLED):
         return f"{GARBLED}, such as a question mark before a letter; correct the address in the shop"
-    return "is missing or invalid" if error.field.startswith(_PERSONAL) else error.reason
+    return "is missing or invalid" if error.field.startswith(_PERSONAL_FIELDS) else error.reason
 
 
 def unreadable_amounts(order: OrderSnapshot) -> str:

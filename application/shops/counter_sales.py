@@ -29,7 +29,7 @@ RETRY_DELAY = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CounterSales:
-    """The counter of the shop `name`. `warehouse` is its setting `counter_warehouse`."""
+    """The counter of the shop `name`. It sells from `warehouse`, or else from the only warehouse that has the SKU."""
 
     name: str
     warehouse: str
@@ -65,7 +65,8 @@ class CounterSales:
                 unbooked[movement.sku] -= movement.quantity
         if booked and outcome.action in {None, "skip"}:
             outcome = replace(outcome, action="stock", detail=", ".join(booked))
-        return replace(outcome, row=replace(row, uncounted=dict(Counter(row.uncounted) + +unbooked)))
+        off_sale = Counter(row.uncounted) + +unbooked  # the unary plus omits restocks, whose counts are negative
+        return replace(outcome, row=replace(row, uncounted=dict(off_sale)))
 
     def _without_bundles(self, movements: Sequence[CounterMovement], *, since: datetime) -> list[CounterMovement]:
         """Return the movements from `since` on, with each bundle replaced by its components."""
@@ -79,7 +80,7 @@ class CounterSales:
                 parts.append(movement._replace(sku=decode_id(part.sku), quantity=quantity))
         return parts
 
-    def _adjust(self, movement: CounterMovement, order_id: str) -> bool:
+    def _adjust(self, movement: CounterMovement, order_label: str) -> bool:
         """Book a movement, and return whether that changed the stock. Raises `CommandRefused` if it is in doubt.
 
         A warehouse that first had the SKU after the movement is left alone, because its opening stock covers that.
@@ -89,13 +90,13 @@ class CounterSales:
         warehouses = {stock_stream(name, encode_id(movement.sku)): name for name in self.handler.warehouses}
         stocked = [warehouses[stream] for stream in self.handler.store.stock.moved_by(warehouses, movement.at)]
         actor = f"shop:{self.name}"
-        reason = f"order {order_id} in the shop"
+        reason = f"order {order_label} in the shop"
         commands = [
             _AdjustForCounter(name, movement.sku, movement.quantity, reason=reason, movement=movement)
             for name in stocked
         ]
         allowed = [command for command in commands if self.warehouse in {"", command.warehouse}]
-        # A key applies to one warehouse, and the setting may have named another one before.
+        # Look for the key at every warehouse, because the setting may have named another one at an earlier read.
         if not allowed or any(self.handler.stock_handler(actor=actor, key="", dry_run=True).booked(commands)):
             return False
         if len(allowed) > 1:
@@ -119,13 +120,13 @@ class _AdjustForCounter(AdjustStock):
         stream = command.stream()
         at = min(command.movement.at, context.now)
         stock = context.stock[stream]
-        events = [row.event for row in context.store.read(context.store.stock.versions_before({stream: at}))]
-        if any(isinstance(event, stocks.StockCounted) and event.counted_at >= at for event in events):
+        later_events = [row.event for row in context.store.read(context.store.stock.versions_before({stream: at}))]
+        if any(isinstance(event, stocks.StockCounted) and event.counted_at >= at for event in later_events):
             return [StockPlan()]
         if command.movement.needs_count:
             raise CommandRefused("the order was never imported. Record a stock count of the SKU")
-        for event in events:
-            if isinstance(event, stocks.StockAdjusted) and event.quantity * command.quantity > 0:
+        for event in later_events:
+            if isinstance(event, stocks.StockAdjusted) and event.quantity * command.quantity > 0:  # the same sign
                 is_manual = event.reason != count_stock.REASON and not event.by.startswith("shop:")
                 if is_manual:
                     raise CommandRefused("a later adjustment may already cover it. Record a stock count of the SKU")

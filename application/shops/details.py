@@ -54,7 +54,8 @@ def follow_address(draft: Draft, order: OrderSnapshot, original: Person) -> None
     draft.update_read(address=address_hash(draft, order, original))
     if draft.new_read.address == draft.last_read.address:
         return
-    problem = "parcels had already shipped" if has_shipped(draft.view) and not draft.last_read.is_finished else ""
+    was_completed = draft.last_read.is_finished  # the shop has shown it as completed after everything had shipped
+    problem = "parcels had already shipped" if has_shipped(draft.view) and not was_completed else ""
     if can_still_ship(draft.view):
         try:
             refusal = draft.run(ChangeAddress, address=_address(order))
@@ -72,32 +73,31 @@ def check_details(draft: Draft, order: OrderSnapshot, original: Person, options:
         submission = to_submission(order, options)
     except CommandRefused:
         return
-    placed = draft.view.order.original or draft.view.placed
+    as_imported = draft.view.order.original or draft.view.placed
     before = draft.last_read
     changed_texts = _changed_texts(draft, order, submission, original)
     changes = [f"the options or personalization of {sku}" for sku, _ in changed_texts]
     new_values = [text for _, text in changed_texts]
-    if submission.service != placed.service:
+    if submission.service != as_imported.service:
         changes.append(f"the shipping service ({submission.service})")
     has_new_note = _words(submission.note) != _words(original.note)
     if has_new_note:
         changes.append("the customer's note (see the order's comments)")
         new_values.append(submission.note)
-    details = _hash(draft, [changes, new_values]) if changes else ""
-    draft.update_read(details=details, total=submission.total)
-    if details != before.details and can_still_ship(draft.view):
+    details_hash = _hash(draft, [changes, new_values]) if changes else ""
+    draft.update_read(details=details_hash, total=submission.total)
+    if details_hash != before.details and can_still_ship(draft.view):
         draft.conflict(f"{' and '.join(changes[:5]) or 'the service, note or personalization'} changed in the shop")
         if has_new_note:
-            draft.run(
-                AddComment, note=f"The slip shows the old note. The shop now has: {submission.note or 'no note'}"[:1000]
-            )
+            comment = f"The slip shows the old note. The shop now has: {submission.note or 'no note'}"
+            draft.run(AddComment, note=comment[:1000])
     _check_swapped_texts(draft, order, original)
     doubt = service_doubt(order, options) if order.updated_at > before.modified_at else ""
     if doubt and can_still_ship(draft.view):
-        draft.conflict(f"the order was imported as {placed.service}, but {doubt}", once=True)
+        draft.conflict(f"the order was imported as {as_imported.service}, but {doubt}", once=True)
     has_new_total = before.total not in {0, submission.total}  # 0: imported in another currency, so unknown
-    is_explained = draft.new_read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
-    if has_new_total and not is_explained and can_still_ship(draft.view):
+    has_known_cause = draft.new_read.lines != before.lines or order.refunded != draft.view.process.shop.refunded
+    if has_new_total and not has_known_cause and can_still_ship(draft.view):
         old = format_money(Money(amount=before.total, currency=order.currency))
         new = format_money(Money(amount=submission.total, currency=order.currency))
         draft.conflict(f"the total changed in the shop from {old} to {new}")
@@ -107,22 +107,22 @@ def _changed_texts(
     draft: Draft, order: OrderSnapshot, submission: OrderSubmission, original: Person
 ) -> list[tuple[str, str | None]]:
     """Return the SKU and the current text of each imported line whose personalization differs in the shop."""
-    placed = draft.view.order.original or draft.view.placed
+    as_imported = draft.view.order.original or draft.view.placed
     texts = dict(original.line_texts)
-    imported = {line.line_id: texts.get(line.number, "") for line in placed.ordered_lines() if line.line_id}
+    imported_texts = {line.line_id: texts.get(line.number, "") for line in as_imported.ordered_lines() if line.line_id}
     with_variant = {line.line_id: line.text_with_variant for line in order.exported.amounts().lines}
     changed = []
     for line in submission.lines:
-        if line.line_id not in imported:
+        if line.line_id not in imported_texts:
             continue
         full_text = with_variant[line.line_id] or line.text
-        if _words(imported[line.line_id]) not in (_words(line.text), _words(full_text)):
+        if _words(imported_texts[line.line_id]) not in (_words(line.text), _words(full_text)):
             changed.append((line.sku, full_text))
     return changed
 
 
 def _check_swapped_texts(draft: Draft, order: OrderSnapshot, original: Person) -> None:
-    """Report a swapped line whose inherited text the shop lacks, such as the old size that an earlier release stored."""
+    """Report an unshipped line that kept the personalization of the line it replaced, if the shop has another text."""
     placed = draft.view.placed
     texts = placed.line_texts(original)
     swapped = {line.number for line in placed.ordered_lines() if line.replaces and line.number in texts}

@@ -22,7 +22,10 @@ from orderwright.domain.values import Units, by_line
 
 
 class Draft:
-    """The order with the changes so far. `last_read` is the stored read, and `new_read` will replace it."""
+    """The order in `view`, which is `initial` with the `changes` so far.
+
+    A *read* records what the shop said about the order. `last_read` is the stored one, and `new_read` will replace it.
+    """
 
     def __init__(self, view: OrderView, last_read: ShopOrderRead, context: CommandContext) -> None:
         self.initial = view
@@ -56,21 +59,24 @@ class Draft:
     def conflict(
         self, description: str, *, once: bool = False, is_shipped: bool = False, is_payment_in_doubt: bool = False
     ) -> None:
-        """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data."""
+        """Tell an operator, and hold whatever has not shipped. `description` must not contain personal data.
+
+        `once` skips a description that the order already has. `ShopConflictDetected` defines the other flags.
+        """
         earlier = self.view.process.shop.conflicts
         if once and any(conflict.description == description for conflict in earlier):
             return
-        name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
+        hold_name = f"shop-{len(earlier) + 1}" if can_still_ship(self.view) else ""
         conflict = ShopConflictDetected(
             description=description,
-            hold=name,
+            hold=hold_name,
             is_shipped=is_shipped,
             is_payment_in_doubt=is_payment_in_doubt,
             at=self.context.now,
         )
         self.record(conflict)
-        if name:
-            self.hold(name)
+        if hold_name:
+            self.hold(hold_name)
 
     def hold(self, name: str) -> None:
         hold = PlaceHold(reason=HoldReason.SHOP_CHANGE, name=name, note="", by=self.context.actor, at=self.context.now)
@@ -105,7 +111,7 @@ class Draft:
         return Counter({line_id: lines.total() for line_id, lines in self.by_shop_line(units).items()})
 
     def unshipped(self) -> dict[str, Counter[int]]:
-        """Return the units that can still be cancelled."""
+        """Return the units that can still be cancelled, by the ID of the shop's line and then by our line number."""
         order = self.view.order
         if order.is_ending():
             return {}
@@ -113,23 +119,23 @@ class Draft:
         return self.by_shop_line(tuple(Units(line=line, sku="", quantity=count) for line, count in remaining.items()))
 
     def shipped(self) -> Counter[str]:
-        """Return the units that have left or certainly will."""
-        left = self.view.handed_over()
-        parts = [part for part in self.view.order.assignments if part.fulfillment_id in left]
+        """Return the units that have left or certainly will, by the ID of the shop's line."""
+        shipped_parcels = self.view.handed_over()
+        parts = [part for part in self.view.order.assignments if part.fulfillment_id in shipped_parcels]
         return self.totals(tuple(units for part in parts for units in part.units))
 
     def to_ship(self) -> Counter[str]:
-        """Return the unshipped units by the ID of the shop's line."""
+        """Return the total of `unshipped` for each line of the shop."""
         return Counter({line_id: lines.total() for line_id, lines in self.unshipped().items()})
 
     def kept(self) -> Counter[str]:
-        """Return the units that have shipped or are still to ship."""
+        """Return the units that have shipped or are still to ship, by the ID of the shop's line."""
         return self.shipped() + self.to_ship()
 
 
 def first_read(view: OrderView, order: OrderSnapshot, shop: str) -> ShopOrderRead:
     """Describe the order as it was imported, so that comparing it with the shop finds the changes since then."""
-    placed = view.order.original or view.placed
+    placed = view.order.original or view.placed  # before any edit
     lines = [line for line in placed.ordered_lines() if not line.digital]
     line_ids = match_file_lines(lines, order.lines)
     as_read = [

@@ -34,14 +34,14 @@ class _Difference:
 
     remove: Counter[int] = field(default_factory=Counter)
     add: Counter[str] = field(default_factory=Counter)
-    changes: list[str] = field(default_factory=list)
+    changes: list[str] = field(default_factory=list)  # what the shop changed, for the description of a conflict
     doubts: list[str] = field(default_factory=list)
     is_payment_in_doubt: bool = False
 
 
 def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
     """Apply the shop's lines. Return False if they must wait for a pending edit or cancellation."""
-    lines = _with_virtual_lines(draft, order)
+    lines = _with_lines_turned_digital(draft, order)
     if lines == draft.last_read.lines:
         return True
     draft.match_lines(lines)
@@ -67,7 +67,7 @@ def follow_lines(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> 
 
 
 def cancel(draft: Draft, lines: Mapping[int, int] | None = None) -> CommandRefused | None:
-    """Cancel unshipped units, and remember them in case they leave before a worker can stop them."""
+    """Cancel `lines`, or else all unshipped units. Remember `lines` in case they leave before a worker stops them."""
     refusal = draft.run(CancelOrder, lines=lines, reason=CancelReason.OTHER)
     order = draft.view.order
     if lines and order.cancelling:
@@ -91,24 +91,24 @@ def has_removal(before: Sequence[ShopLine], now: Sequence[ShopLine]) -> bool:
     return any(quantities.get(line.id, 0) < line.quantity for line in before)
 
 
-def _with_virtual_lines(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, ...]:
-    """Return the shop's lines. One whose product is now virtual was not removed, so it keeps its last state."""
+def _with_lines_turned_digital(draft: Draft, order: OrderSnapshot) -> tuple[ShopLine, ...]:
+    """Return the shop's lines, and as last read those that are missing only because their product is now digital."""
     current = {line.id for line in order.lines}
     missing = [line for line in draft.last_read.lines if line.id not in current]
     try:
-        virtual = [line for line in order.exported.amounts().lines if line.digital] if missing else []
+        digital = [line for line in order.exported.amounts().lines if line.digital] if missing else []
     except CommandRefused:
-        virtual = []
-    ids = {line.line_id for line in virtual}
-    skus = {line.sku for line in virtual} if draft.lacks_line_ids() else set()
-    now_virtual = [line for line in missing if line.id in ids or line.sku in skus]
-    return tuple(sorted([*order.lines, *now_virtual], key=lambda line: line.id))
+        digital = []
+    ids = {line.line_id for line in digital}
+    skus = {line.sku for line in digital} if draft.lacks_line_ids() else set()
+    turned_digital = [line for line in missing if line.id in ids or line.sku in skus]
+    return tuple(sorted([*order.lines, *turned_digital], key=lambda line: line.id))
 
 
 def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> Iterator[str]:
     """Yield the reasons why the shop's lines may not say what its staff want."""
-    refunded = {line.id: line.refunded for line in draft.last_read.lines}
-    removed_ids = refunded.keys() - {line.id for line in lines}
+    refunded_before = {line.id: line.refunded for line in draft.last_read.lines}
+    removed_ids = refunded_before.keys() - {line.id for line in lines}
     cause = unreadable_amounts(order) if removed_ids else ""
     if cause:
         yield cause
@@ -117,7 +117,7 @@ def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> 
     shipped = draft.shipped()
     unreported = unreported_units(draft, order)
     for line in lines:
-        has_new_refund = line.refunded > refunded.get(line.id, 0)
+        has_new_refund = line.refunded > refunded_before.get(line.id, 0)
         covers_shipped = shipped[line.id] > line.quantity - line.refunded
         if has_new_refund and covers_shipped and unreported[line.id]:  # so staff cannot have meant a return
             yield f"{shipped[line.id]} x {line.sku} had already shipped"
@@ -126,22 +126,22 @@ def _doubts(draft: Draft, order: OrderSnapshot, lines: tuple[ShopLine, ...]) -> 
 def _compare(draft: Draft, lines: tuple[ShopLine, ...]) -> _Difference:
     """Compare each line of the last read with the shop's current line. A missing line counts as a quantity of 0."""
     before = {line.id: line for line in draft.last_read.lines}
-    now = {line.id: line for line in lines}
+    current = {line.id: line for line in lines}
     unshipped = draft.unshipped()
     shipped = draft.shipped()
     if has_removal(draft.last_read.lines, lines):
-        before = _without_refused_additions(draft, before, now)
+        before = _without_refused_additions(draft, before, current)
     difference = _Difference()
-    for line_id, line in (before | now).items():
+    for line_id, line in (before | current).items():
         absent = ShopLine(id=line_id, sku=line.sku, quantity=0)
         old = before.get(line_id, absent)
-        new = now.get(line_id, absent)
+        new = current.get(line_id, absent)
         _compare_line(old, new, unshipped.get(line_id, Counter()), shipped[line_id], difference)
     return difference
 
 
 def _without_refused_additions(
-    draft: Draft, before: dict[str, ShopLine], now: dict[str, ShopLine]
+    draft: Draft, before: dict[str, ShopLine], current: dict[str, ShopLine]
 ) -> dict[str, ShopLine]:
     """Return the last read without the units that the shop added and that never became part of the order.
 
@@ -152,7 +152,7 @@ def _without_refused_additions(
     ever_ordered = draft.totals(all_units)
     lines = dict(before)
     for line_id, line in before.items():
-        is_unchanged = now.get(line_id) == line
+        is_unchanged = current.get(line_id) == line
         if is_unchanged and not line.refunded and ever_ordered[line_id] < line.quantity:
             lines[line_id] = structs.replace(line, quantity=ever_ordered[line_id])
     return lines
@@ -161,31 +161,31 @@ def _without_refused_additions(
 def _compare_line(old: ShopLine, new: ShopLine, unshipped: Counter[int], shipped: int, result: _Difference) -> None:
     """Add one line's change to `result`, but only as far as Orderwright's units still differ from the shop's."""
     sku = old.sku or new.sku
-    refunded = new.refunded - old.refunded
+    newly_refunded = new.refunded - old.refunded
     added = new.quantity - old.quantity
     excess = unshipped.total() + shipped - (new.quantity - new.refunded)  # units beyond those that the shop expects
-    to_remove = min(refunded - added, excess)
+    to_remove = min(newly_refunded - added, excess)
     has_new_sku = old.sku and new.sku and normalize("NFC", old.sku) != normalize("NFC", new.sku)
     if added:
         result.changes.append(f"{sku} from {old.quantity} to {new.quantity}")
-    if refunded > 0:
-        result.changes.append(f"{refunded} x {sku} refunded")
+    if newly_refunded > 0:
+        result.changes.append(f"{newly_refunded} x {sku} refunded")
     if unshipped and has_new_sku:
         result.doubts.append(f"the SKU {old.sku} is now {new.sku}")
-    elif refunded < 0 and excess < 0:
+    elif newly_refunded < 0 and excess < 0:
         result.doubts.append(
             f"a refund of {sku} was deleted after its units were cancelled, so they will not ship and no money is listed "
             "as owed; unless the customer has received that money, repay it at the payment provider"
         )
-    elif refunded > 0 and added > 0 and unshipped:  # the two would offset each other, although the money is gone
+    elif newly_refunded > 0 and added > 0 and unshipped:  # they would offset each other, but the money is gone
         result.doubts.append(f"the shop does not show that the added units of {sku} are paid for")
         result.is_payment_in_doubt = True
-    elif added > refunded and excess < 0:
-        result.add[new.id] = min(added - refunded, -excess)
+    elif added > newly_refunded and excess < 0:
+        result.add[new.id] = min(added - newly_refunded, -excess)
     elif to_remove > 0:
         if added < 0 and shipped > new.quantity - new.refunded:
             result.doubts.append(f"{shipped} x {sku} had already shipped")
-        elif refunded > 0 and shipped and unshipped:
+        elif newly_refunded > 0 and shipped and unshipped:
             result.doubts.append(f"the shop does not say whether shipped or unshipped units of {sku} were refunded")
         for number, quantity in sorted(unshipped.items(), reverse=True):
             result.remove += {number: min(quantity, to_remove)}
@@ -199,7 +199,7 @@ def _apply(draft: Draft, order: OrderSnapshot, difference: _Difference, options:
     else:
         edit = {"add": _new_lines(order, difference.add, options), "remove": dict(difference.remove) or None}
         refusal = draft.run(EditOrder, **edit)
-        if refusal and refusal.field == "payment":
+        if refusal and refusal.field == "payment":  # the edit costs more than the customer has paid so far
             if order.received is None or not order.collected:
                 raise CommandRefused("the shop does not show that the customer has paid the higher total")
             refusal = draft.run(EditOrder, **edit, paid_by=order.exported.shop)

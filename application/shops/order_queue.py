@@ -29,8 +29,8 @@ log = structlog.get_logger()
 
 WRITE_TIME = timedelta(minutes=5)
 """How long the shop may still execute a request whose reply never came."""
-LOOK_INTERVAL = timedelta(seconds=30)
-FRESH_S = 2.0
+LOOK_INTERVAL = timedelta(seconds=30)  # how often to look in the shop for the parcel of such a request
+MAX_READ_AGE_BEFORE_WRITE_S = 2.0
 FAILURES_BEFORE_PROBLEM = 3
 MAX_RETRY_DELAY_S = 900
 _OUTAGES = (
@@ -60,20 +60,20 @@ class OrderQueue:
 
     def process(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor, lease: Lease) -> Iterator[Entry]:
         """Read the rows together, except that an order which has failed is read alone and cannot fail others again."""
-        linked = [row for row in rows if row.order_id and not row.failures]
+        imported = [row for row in rows if row.order_id and not row.failures]
         new = [row for row in rows if not row.order_id and not row.failures]
-        alone = [[row] for row in rows if row.failures]
-        for group in filter(None, [linked, new, *alone]):
+        failed = [[row] for row in rows if row.failures]
+        for group in filter(None, [imported, new, *failed]):
             read_at = time.monotonic()
-            before = {row.shop_order_id: row for row in group}
+            rows_before_read = {row.shop_order_id: row for row in group}
             outcomes = self.read(group, cursor)
             self._save(lease, *(outcome for outcome in outcomes if not (outcome.report or outcome.complete)))
             for outcome in outcomes:
                 yield from outcome.entries()
                 if outcome.report or outcome.complete:
-                    is_fresh = time.monotonic() - read_at < FRESH_S
+                    is_fresh = time.monotonic() - read_at < MAX_READ_AGE_BEFORE_WRITE_S
                     to_write = outcome if is_fresh else replace(outcome, order=None)  # `_write` then reads it again
-                    yield from self._write(to_write, before[outcome.row.shop_order_id], lease)
+                    yield from self._write(to_write, rows_before_read[outcome.row.shop_order_id], lease)
 
     def read(self, rows: Sequence[ShopOrderRow], cursor: ShopCursor) -> list[Outcome]:
         """Read and apply the orders, and return an outcome for each."""
@@ -100,37 +100,42 @@ class OrderQueue:
                 self.store.wake(self.name, order.id)
         return orders
 
-    def _reread(self, row: ShopOrderRow, written: int = 0, incident: str = "") -> Outcome:
+    def _reread(self, row: ShopOrderRow, *, written: int = 0, incident: str = "") -> Outcome:
         order = self._fetch([row.shop_order_id]).get(row.shop_order_id)
         return self.counter.book(self.orders.update(row, order, written=written, incident=incident), order)
 
-    def _write(self, outcome: Outcome, before: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
-        """Report the order's parcels one by one, and then complete it."""
-        row = replace(outcome.row, failures=before.failures, problem=before.problem)
+    def _write(self, outcome: Outcome, row_before_read: ShopOrderRow, lease: Lease) -> Iterator[Entry]:
+        """Report the order's parcels one by one, and then complete it.
+
+        A row's `writing` is the intent: the number of the parcel that is being reported. `_reread` clears it in
+        `outcome.row` once the shop shows the parcel or `WRITE_TIME` has passed. An interruption keeps earlier failures.
+        """
+        row_if_interrupted = replace(outcome.row, failures=row_before_read.failures, problem=row_before_read.problem)
         try:
             if not outcome.order:
-                outcome = self._reread(row)
+                outcome = self._reread(row_if_interrupted)
             while outcome.order and outcome.report:
                 parcel = outcome.report
                 if outcome.row.writing:  # an earlier report is neither found nor certain to have failed
-                    self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
+                    self.store.save(self.name, [(row_if_interrupted, LOOK_INTERVAL)], lease.guard)
                     return
-                row = replace(row, writing=parcel.number, writing_until=self.now() + WRITE_TIME)
-                self.store.save(self.name, [(row, LOOK_INTERVAL)], lease.guard)
+                until = self.now() + WRITE_TIME
+                row_if_interrupted = replace(row_if_interrupted, writing=parcel.number, writing_until=until)
+                self.store.save(self.name, [(row_if_interrupted, LOOK_INTERVAL)], lease.guard)
                 try:
                     incident = self._send(partial(self._report, outcome.order, parcel), lease)
                 except (errors.Transient, errors.Poison) as error:
                     if not isinstance(error, errors.OutcomeUnknown):  # the shop has executed nothing
-                        row = replace(row, writing=0, writing_until=None)
+                        row_if_interrupted = replace(row_if_interrupted, writing=0, writing_until=None)
                     raise
                 yield Entry(outcome.label, "report", describe_parcel(parcel))
-                outcome = self._reread(row, parcel.number, incident)
+                outcome = self._reread(row_if_interrupted, written=parcel.number, incident=incident)
             outcome = yield from self._complete(outcome, lease)
         except _OUTAGES:
-            self.store.save(self.name, [(row, timedelta(0))], lease.guard)
+            self.store.save(self.name, [(row_if_interrupted, timedelta(0))], lease.guard)
             raise
         except Exception as error:  # noqa: BLE001 - a defect that one order triggers must not block the others
-            outcome = self._failed(row, error, is_alone=True)
+            outcome = self._failed(row_if_interrupted, error, is_alone=True)
         self._save(lease, outcome)
         if outcome.action == "problem":
             yield from outcome.entries()
@@ -163,15 +168,15 @@ class OrderQueue:
     def _failed(self, row: ShopOrderRow, error: Exception, *, is_alone: bool) -> Outcome:
         """Schedule a retry: at once if other orders shared the request, and otherwise with a growing delay."""
         if isinstance(error, errors.OrderwrightError):
-            reason, message = split_quote(str(error))
+            reason, shop_text = split_quote(str(error))  # the shop's own words may contain personal data
         else:
             reason = type(error).__name__
-            message = ""
+            shop_text = ""
             loggable, _ = separate_message(error)
             log.error("cannot synchronize an order", shop=self.name, shop_order_id=row.shop_order_id, exc_info=loggable)
         label = decode_id(row.order_id) or row.shop_order_id
-        if message and row.order_id and reason not in row.problem:  # not again for each retry
-            self.orders.comment(label, f"The shop {self.name} replied: {message}")
+        if shop_text and row.order_id and reason not in row.problem:  # not again for each retry
+            self.orders.comment(label, f"The shop {self.name} replied: {shop_text}")
         failures = row.failures + 1
         is_lasting = failures >= FAILURES_BEFORE_PROBLEM or (is_alone and not isinstance(error, errors.Transient))
         problem = f"Order {label} of the shop {self.name} is not synchronized: {reason}"

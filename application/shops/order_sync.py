@@ -29,7 +29,7 @@ from orderwright.domain.returns import ReturnRequested
 from orderwright.domain.values import Money
 
 _STILL_EXPECTED = "nothing is left to ship, but the shop still expects"  # stored, so it must never change
-_BUSY = "edited in the shop while another change is in progress"
+_EDIT_MUST_WAIT = "edited in the shop while another change is in progress"
 
 
 class SyncResult(NamedTuple):
@@ -54,8 +54,8 @@ class SyncResult(NamedTuple):
 class SyncShopOrder(OrderCommand):
     """Apply what changed in the shop since the last read. `order` is None if the shop no longer has the order.
 
-    `written` is a parcel whose report the shop has just confirmed, and `incident` something unexpected that a write
-    caused. `successor` is the order that continues this cancelled one. `results` receives the result of each attempt.
+    `written` is the number of a parcel whose report the shop has just confirmed. `incident` is a conflict to record.
+    `successor` is the order that continues this cancelled one. `decide` appends each attempt's result to `results`.
     """
 
     operation = "shop-sync"
@@ -92,7 +92,7 @@ class SyncShopOrder(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         last_read = view.process.shop.last_read
-        if last_read and last_read.successor:
+        if last_read and last_read.successor:  # the successor has taken over the link to the shop
             result = SyncResult(view, ())
         elif last_read and self.successor:
             draft = Draft(view, last_read, context)
@@ -115,7 +115,7 @@ class SyncShopOrder(OrderCommand):
         """Apply a read of the order, unless it is another order or unreadable, and choose the next write."""
         is_first_read = draft.view.process.shop.last_read is None
         original = details.original_person(draft)
-        if order.created_at != draft.last_read.created_at:
+        if order.created_at != draft.last_read.created_at:  # a shop that was restored from a backup can reuse an ID
             if not _has_same_lines_and_address(draft, order, original):
                 return _missing_from_shop(draft)._replace(is_other_order=True)
             draft.conflict("the order date changed in the shop; if the shop was restored, this may be another order")
@@ -144,20 +144,20 @@ class SyncShopOrder(OrderCommand):
         if is_completed or order.status in ENDED or not missing:
             _dismiss_expected_units(draft)
         is_done_here = order.status == "open" and not has_work and not open_conflicts(draft.view)
-        is_settled = refunds.unsettled_debt(draft.view) <= 0  # settling the debt in the shop may remove the units
-        if is_done_here and missing and is_settled:
+        owes_nothing = refunds.unsettled_debt(draft.view) <= 0  # a refund in the shop may still remove the units
+        if is_done_here and missing and owes_nothing:
             goods = ", ".join(f"{count} x {sku}" for sku, count in list(missing.items())[:10])
             draft.conflict(f"{_STILL_EXPECTED} {goods}; remove them or end the order there", once=True)
-        complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
-        is_emptied = is_done_here and not missing and not has_shipped_all
+        should_complete = is_done_here and has_shipped_all and not missing and not draft.new_read.is_finished
+        is_emptied = is_done_here and not missing and not has_shipped_all  # all goods were removed before any shipped
         is_blocked = order.needs_attention and not has_work  # for example, by a full refund that names no units
         return SyncResult(
             draft.view,
             draft.changes,
             report,
-            complete,
-            uncounted=missing & Counter(order.reserved),
-            is_left_open=is_settled and (is_emptied or is_blocked),
+            should_complete,
+            uncounted=missing & Counter(order.reserved),  # the lower of the two counts for each SKU
+            is_left_open=owes_nothing and (is_emptied or is_blocked),
         )
 
     def _confirm_write(self, draft: Draft) -> None:
@@ -170,34 +170,34 @@ class SyncShopOrder(OrderCommand):
             draft.conflict(incident)
 
     def _follow(self, draft: Draft, order: OrderSnapshot, original: Person | None, *, is_first_read: bool) -> None:
-        """Apply the lines, address, shipments and refunds. `reason` says why the order must wait, if it must."""
-        reason = ""
+        """Apply the lines, address, shipments and refunds, and hold the order if it must wait."""
+        hold_reason = ""
         _check_reopened(draft, order)
         if order.status in shipments.ACTIVE:
             is_applied = lines.follow_lines(draft, order, self.options)
             if not is_applied:
-                reason = _BUSY
+                hold_reason = _EDIT_MUST_WAIT
             elif original:
                 details.check_details(draft, order, original, self.options)
         elif order.status not in ENDED:  # staff edit an order while it is on hold, so its lines are not final
-            reason = order.reason or order.status
+            hold_reason = order.reason or order.status
         if original and order.status not in ENDED:
             details.follow_address(draft, order, original)
         shipments.follow_shipments(draft, order, is_first_read=is_first_read)
         if _is_ended_after_shipment(draft, order):
-            reason = f"{order.status} in the shop, although a part of it has shipped"
+            hold_reason = f"{order.status} in the shop, although a part of it has shipped"
         elif order.status in ENDED:
-            _end(draft, order)
+            _cancel_unshipped(draft, order)
         restocks.follow_restocks(draft, order)
         refunds.follow_payment(draft, order)
-        if not (reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
+        if not (hold_reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
             refunds.record_refunds(draft, order)
         elif order.refunded > draft.view.process.shop.refunded:  # a new reason renews a hold that was released
-            reason += f", and {format_money(Money(amount=order.refunded, currency=order.currency))} is refunded"
-        if not reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft):
-            reason = "being refunded in the shop"
-        _follow_status(draft, reason)
-        draft.update_read(status=order.status, reason=reason)
+            hold_reason += f", and {format_money(Money(amount=order.refunded, currency=order.currency))} is refunded"
+        if not hold_reason and can_still_ship(draft.view) and refunds.has_unexplained_pending_refund(draft):
+            hold_reason = "being refunded in the shop"
+        _hold_or_release(draft, hold_reason)
+        draft.update_read(status=order.status, reason=hold_reason)
 
 
 def _has_same_lines_and_address(draft: Draft, order: OrderSnapshot, original: Person | None) -> bool:
@@ -258,19 +258,18 @@ def _check_reopened(draft: Draft, order: OrderSnapshot) -> None:
         draft.conflict("the order was reopened in the shop after everything had shipped")
 
 
-def _end(draft: Draft, order: OrderSnapshot) -> None:
+def _cancel_unshipped(draft: Draft, order: OrderSnapshot) -> None:
     """Cancel what has not shipped, because the order has ended in the shop."""
     is_newly_cancelled = order.status == "cancelled" and draft.last_read.status not in ENDED
     refusal = lines.cancel(draft) if can_still_ship(draft.view) else None
     if refusal:
-        draft.conflict(
-            f"the order was {order.status} in the shop, but {refusal.reason}", once=True, is_payment_in_doubt=True
-        )
+        description = f"the order was {order.status} in the shop, but {refusal.reason}"
+        draft.conflict(description, once=True, is_payment_in_doubt=True)
     elif is_newly_cancelled and draft.shipped() and not shipments.has_unreported(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
 
 
-def _follow_status(draft: Draft, reason: str) -> None:
+def _hold_or_release(draft: Draft, reason: str) -> None:
     """Hold the order while there is a reason. If an operator has released that hold, only a new reason renews it."""
     if not reason and STATUS_HOLD in draft.view.order.holds:
         draft.run(ReleaseOrder, name=STATUS_HOLD)

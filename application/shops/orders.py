@@ -45,7 +45,7 @@ _LEFT_OPEN = "has no goods left to ship, but is still open. Refund the rest, or 
 
 
 class ShopOrders:
-    """Applies one shop's orders. Not thread-safe. `build_intake` receives the `follow_up` of the intake."""
+    """Applies one shop's orders. Not thread-safe. `build_intake` is None in a dry run, which imports nothing."""
 
     def __init__(  # noqa: PLR0913 - the shop and its dependencies
         self,
@@ -60,12 +60,14 @@ class ShopOrders:
     ) -> None:
         self._other_shops = other_shops  # the other configured shops, whose orders this one must not take over
         self._name = name
+        self._actor = f"shop:{name}"
+        self._dry_run = build_intake is None
         self._settings = settings
         self._options = options
         self._handler = handler
-        self._intake = build_intake(self._follow_up) if build_intake else None  # a dry run has none
+        self._intake = build_intake(self._follow_up) if build_intake else None
         self._stock_includes_orders = stock_includes_orders
-        self._importing: dict[str, SyncShopOrder] = {}
+        self._importing: dict[str, SyncShopOrder] = {}  # by encoded order ID, what `_follow_up` runs for each new order
 
     def apply(
         self, rows: Sequence[ShopOrderRow], orders: Mapping[str, OrderSnapshot], cursor: ShopCursor
@@ -76,12 +78,11 @@ class ShopOrders:
         new = []
         for row in rows:
             order = orders.get(row.shop_order_id)
-            if row.order_id:
+            if row.order_id:  # it was imported
                 yield self.update(row, order)
-            elif order is None:
-                yield Outcome(
-                    row=ShopOrderRow(shop_order_id=row.shop_order_id, due_at=row.due_at), label=row.shop_order_id
-                )
+            elif order is None:  # it was never imported, and the shop no longer has it
+                cleared = ShopOrderRow(shop_order_id=row.shop_order_id, due_at=row.due_at)
+                yield Outcome(row=cleared, label=row.shop_order_id)
             elif view := stored.get(order.id):
                 yield self._link(row, order, view)
             else:
@@ -95,23 +96,23 @@ class ShopOrders:
     def comment(self, order_id: str, text: str) -> None:
         """Store a warning or the shop's own words about an order, encrypted with the customer's key."""
         with suppress(CommandRefused):  # the customer was erased
-            self._handler.execute(AddComment(order_id, note=text), actor=self._actor, dry_run=self._intake is None)
+            self._handler.execute(AddComment(order_id, note=text), actor=self._actor, dry_run=self._dry_run)
 
     def update(
         self, row: ShopOrderRow, order: OrderSnapshot | None, *, written: int = 0, incident: str = ""
     ) -> Outcome:
         """Bring an imported order in line with the shop."""
         command = replace(self._command(decode_id(row.order_id), order), written=written, incident=incident)
-        self._handler.execute(command, actor=self._actor, dry_run=self._intake is None)
+        self._handler.execute(command, actor=self._actor, dry_run=self._dry_run)
         result = command.results[-1]
         if order and result.is_other_order:
             problem = "has the ID of another order that was imported earlier; the shop may have been restored"
             problem += ". Create the order again in the shop, and cancel this one"
             return self._not_imported(row, order, problem=problem)
         state = result.view.order
-        is_cancelled = state.is_ending() and not state.cancelling and state.cancelled
-        if order and is_cancelled:
-            continued = self._continue(row, order, result)
+        is_closed_with_cancellation = state.is_ending() and not state.cancelling and state.cancelled
+        if order and is_closed_with_cancellation:
+            continued = self._link_to_successor(row, order, result)
             if continued:
                 return continued
         news = "; ".join(_summaries(result.changes))
@@ -126,10 +127,6 @@ class ShopOrders:
                 if placed.shop.lower() == self._settings.platform and not view.process.shop.last_read:
                     yield placed.shop_order_id
 
-    @property
-    def _actor(self) -> str:
-        return f"shop:{self._name}"
-
     def _command(self, order_id: str, order: OrderSnapshot | None) -> SyncShopOrder:
         return SyncShopOrder(
             order_id,
@@ -139,8 +136,8 @@ class ShopOrders:
             shop_sends_emails=self._settings.emails == "shop",
         )
 
-    def _continue(self, row: ShopOrderRow, order: OrderSnapshot, result: SyncResult) -> Outcome | None:
-        """Link the row to the successor of a cancelled order, if it has or needs one.
+    def _link_to_successor(self, row: ShopOrderRow, order: OrderSnapshot, result: SyncResult) -> Outcome | None:
+        """Link the row to the order that replaces a cancelled one which staff restored. Import it if necessary.
 
         The row is saved last, so the next read repeats whatever a crash has interrupted.
         """
@@ -162,10 +159,11 @@ class ShopOrders:
             return None
         if outcome.row.order_id != row.order_id:
             command = replace(self._command(order_id, order), successor=successor)
-            self._handler.execute(command, actor=self._actor, dry_run=self._intake is None)
+            self._handler.execute(command, actor=self._actor, dry_run=self._dry_run)
         return outcome
 
-    def _label(self, order: OrderSnapshot) -> str:
+    def _import_id(self, order: OrderSnapshot) -> str:
+        """Return the ID that an import gives the order, or the shop's internal ID if its number is unreadable."""
         try:
             return self._settings.id_prefix + order.exported.number()
         except CommandRefused:
@@ -173,7 +171,7 @@ class ShopOrders:
 
     def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderView]:
         """Return, by the shop's ID, the stored order that each one was imported as or whose ID it would take."""
-        numbers = {order.id: self._label(order).removeprefix(self._settings.id_prefix) for order in orders}
+        numbers = {order.id: self._import_id(order).removeprefix(self._settings.id_prefix) for order in orders}
         imported = ImportedOrders(self._handler.store, numbers.values(), self._options.zone)
         ids = {}
         for order in orders:
@@ -181,7 +179,7 @@ class ShopOrders:
             reference = ShopReference(
                 shop=order.exported.shop, number=numbers[order.id], shop_order_id=order.id, ordered_at=at
             )
-            ids[order.id] = encode_id(imported.stored_id(self._label(order), reference))
+            ids[order.id] = encode_id(imported.stored_id(self._import_id(order), reference))
         views = {view.order_id: view for view in read_views(self._handler.store, list(ids.values()))} if ids else {}
         return {shop_id: views[order_id] for shop_id, order_id in ids.items() if views[order_id].order.placed}
 
@@ -189,11 +187,12 @@ class ShopOrders:
         """Connect a shop's order to the stored order that has its ID, unless that one came from elsewhere."""
         placed = view.placed
         read = view.process.shop.last_read
-        if read and read.shop in self._other_shops and not is_from_other_shop(order.id, placed):
+        has_other_internal_id = is_from_other_shop(order.id, placed)
+        if read and read.shop in self._other_shops and not has_other_internal_id:
             problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
             return self._not_imported(row, order, problem=problem, why=f"imported through the shop {read.shop}")
-        is_other = is_from_other_shop(order.id, placed) or times_conflict(order.created_at, placed.ordered_at)
-        if placed.shop == order.exported.shop and not is_other:
+        is_other_order = has_other_internal_id or times_conflict(order.created_at, placed.ordered_at)
+        if placed.shop == order.exported.shop and not is_other_order:
             return self.update(replace(row, order_id=placed.order_id), order)
         problem = (
             "has the ID of an order that came from elsewhere. If they are different orders, give the shop an ID prefix in "
@@ -207,6 +206,7 @@ class ShopOrders:
         An order that was completed since the connection is imported, because its goods left without being
         deducted. It is held until an operator decides.
         """
+        # A row has `uncounted` units if an earlier read found goods that the shop had reserved for this order.
         was_open = order.created_at >= (cursor.start if row.uncounted else cursor.connected_at)
         is_missed = order.status == "completed" and was_open
         has_goods = any(line.quantity > line.refunded for line in order.lines)
@@ -242,18 +242,18 @@ class ShopOrders:
             encode_id(item.order_id): replace(self._command(item.order_id, order), incident=incident)
             for _, order, item in new
         }
-        outcomes = self._intake.accept([item for *_, item in new], [None] * len(new)) if new else []
-        for (row, order, submission), outcome in zip(new, outcomes, strict=True):
-            linked = replace(row, order_id=encode_id(outcome.order_id or ""))
-            if isinstance(outcome, Accepted):
+        replies = self._intake.accept([item for *_, item in new], traceparents=[None] * len(new)) if new else []
+        for (row, order, submission), reply in zip(new, replies, strict=True):
+            linked = replace(row, order_id=encode_id(reply.order_id or ""))
+            if isinstance(reply, Accepted):
                 result = self._importing[linked.order_id].results[-1]
                 warnings = conversion.conversion_warnings(order, self._options)
                 if warnings:
-                    self.comment(outcome.order_id, f"Import {'; '.join(warnings)}")
+                    self.comment(reply.order_id, f"Import {'; '.join(warnings)}")
                 detail = "; ".join([_describe(order, submission), *_summaries(result.changes), *warnings])
                 yield replace(self._synced(linked, order, result), action="import", detail=detail)
-            elif isinstance(outcome, Refused) and not outcome.is_known:
-                yield self._refused(row, order, Refusal(outcome.errors))
+            elif isinstance(reply, Refused) and not reply.is_known:  # invalid, as opposed to an ID that is in use
+                yield self._refused(row, order, Refusal(reply.errors))
             else:
                 [view] = read_views(self._handler.store, [linked.order_id])
                 yield self._link(row, order, view)
@@ -272,33 +272,33 @@ class ShopOrders:
         return self._not_imported(row, order, problem=problem, why=order.status)
 
     def _not_imported(self, row: ShopOrderRow, order: OrderSnapshot, *, problem: str = "", why: str = "") -> Outcome:
-        """Describe an order that Orderwright does not ship. Once it is final in the shop, it is no problem."""
-        label = self._label(order)
-        row = self._with_units(row, order, order.reserved)
+        """List an order with its `problem` until it is final in the shop. Otherwise skip it for the reason `why`."""
+        label = self._import_id(order)
+        row = self._after_read(row, order, order.reserved)
         if problem and order.status not in _FINAL:
             row = replace(row, problem=f"Order {label} of the shop {self._name} {problem}")
-            return Outcome(row=row, delay=self._recheck(order), label=label, action="problem", detail=problem)
+            return Outcome(row=row, delay=self._recheck_delay(order), label=label, action="problem", detail=problem)
         delay = DAILY if row.uncounted else None
         if order.status == "blocked":
-            delay = self._recheck(order)
+            delay = self._recheck_delay(order)
         return Outcome(row=replace(row, problem=""), delay=delay, label=label, action="skip", detail=why)
 
     def _synced(self, row: ShopOrderRow, order: OrderSnapshot | None, result: SyncResult) -> Outcome:
-        """Describe an imported order. Its pending write is over once the shop shows the parcel or the time is up."""
+        """Describe an imported order. Clear the intent in `writing` once the shop shows that parcel or time is up."""
         is_open = result.view.has_unshipped_goods() or (order is not None and order.status not in _FINAL)
         is_found = any(report.parcel == row.writing for report in result.view.process.shop.reports)
         if is_found or not row.writing_until or row.writing_until <= self._handler.now():
             row = replace(row, writing=0, writing_until=None)
         delay = DAILY if is_open else None
         if order and (order.status == "blocked" or row.writing or order.pending_refunds):
-            delay = self._recheck(order)
+            delay = self._recheck_delay(order)
         may_change_silently = order is not None and order.changes_silently and can_still_ship(result.view)
         if may_change_silently or result.is_restored:  # a successor waits until the cancellation has finished
             delay = timedelta(seconds=self._settings.poll_s)
         label = decode_id(row.order_id)
         problem = f"Order {label} of the shop {self._name} {_LEFT_OPEN}" if result.is_left_open else ""
         return Outcome(
-            row=replace(self._with_units(row, order, result.uncounted), problem=problem),
+            row=replace(self._after_read(row, order, result.uncounted), problem=problem),
             order=order,
             delay=delay,
             label=label,
@@ -306,7 +306,7 @@ class ShopOrders:
             complete=result.complete,
         )
 
-    def _with_units(self, row: ShopOrderRow, order: OrderSnapshot | None, uncounted: Mapping[str, int]) -> ShopOrderRow:
+    def _after_read(self, row: ShopOrderRow, order: OrderSnapshot | None, uncounted: Mapping[str, int]) -> ShopOrderRow:
         """Return the row after a successful read, with the reserved units that the published stock must allow for."""
         return replace(
             row,
@@ -315,7 +315,7 @@ class ShopOrders:
             included=dict(+Counter(order.reserved)) if order and self._stock_includes_orders else {},
         )
 
-    def _recheck(self, order: OrderSnapshot) -> timedelta:
+    def _recheck_delay(self, order: OrderSnapshot) -> timedelta:
         """Return when to look for a change that does not modify the order, such as a product's new SKU."""
         return min(max((self._handler.now() - order.updated_at) / 10, _MIN_RECHECK), DAILY / 24)
 

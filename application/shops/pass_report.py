@@ -23,12 +23,12 @@ class Entry(NamedTuple):
 class Outcome:
     """The result of one read of an order. `delay` is the time until the next read, and `action` is None without news.
 
-    `report` or `complete` is the next write to `order`.
+    The next write to the shop's `order` is the parcel in `report`, or else, if `complete` is set, its completion.
     """
 
     row: ShopOrderRow
     delay: timedelta | None = None
-    label: str
+    label: str  # the order's ID in messages
     order: OrderSnapshot | None = None
     action: Action | None = None
     detail: str = ""

@@ -1,4 +1,9 @@
-"""Record the refunds that were made in the shop, and set them off against the money that the order lists as owed."""
+"""Record the refunds that were made in the shop, and set them off against the money that the order lists as owed.
+
+The *debt* is what the shop owes for cancelled goods and approved refunds. Its stored name is `outside`, because the
+customer paid outside the gateway. `itemized` is the part of the shop's refunds that names lines or shipping, and
+`explained` the part that repaid debt. A read's `surplus` is what the customer overpaid before the import.
+"""
 
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
@@ -20,7 +25,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
 
     Call this after the lines were applied, because cancelled units explain a refund.
     """
-    shop = draft.view.process.shop
+    recorded_before = draft.view.process.shop
     now = draft.context.now
     if order.currency != draft.view.placed.total.currency:
         if order.refunded:
@@ -30,20 +35,20 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         return
     if order.status != "trashed":  # the trash can hide an order's refunds
         _check_deleted_refunds(draft, order)
-    new = draft.view.money(max(0, order.refunded - shop.refunded))
-    itemized = max(0, order.itemized - shop.itemized)
-    if new.amount:
-        draft.record(ShopRefundRecorded(amount=new, itemized=itemized, at=now))
-    if _may_repay_twice(draft, order, new.amount):
+    new_refund = draft.view.money(max(0, order.refunded - recorded_before.refunded))
+    itemized = max(0, order.itemized - recorded_before.itemized)
+    if new_refund.amount:
+        draft.record(ShopRefundRecorded(amount=new_refund, itemized=itemized, at=now))
+    if _may_repay_twice(draft, order, new_refund.amount):
         cause = "the shop refunds cancelled goods whose price was already repaid"
         draft.conflict(cause, is_payment_in_doubt=True)
-    _settle(draft, order, new.amount)
-    unexplained = shop.refunded + new.amount - draft.new_read.surplus - draft.new_read.explained
-    if unexplained > shop.unexplained_refunds():
-        cause = f"{format_money(new)} was refunded in the shop"
+    _settle_repaid_debt(draft, order, new_refund.amount)
+    unexplained = recorded_before.refunded + new_refund.amount - draft.new_read.surplus - draft.new_read.explained
+    if unexplained > recorded_before.unexplained_refunds():
+        cause = f"{format_money(new_refund)} was refunded in the shop"
         draft.add(hold_replacements(draft.context.linked.values(), cause, draft.context.actor, now))
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
-        if new.amount > itemized and is_before_shipping:
+        if new_refund.amount > itemized and is_before_shipping:
             draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
 
 
@@ -69,7 +74,7 @@ def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
 
 def has_unexplained_pending_refund(draft: Draft) -> bool:
     pending = draft.new_read.pending_refunds
-    return pending > 0 and pending > unsettled_debt(draft.view) + _rounding(draft.view)
+    return pending > 0 and pending > unsettled_debt(draft.view) + _tolerance(draft.view)
 
 
 def unsettled_debt(view: OrderView) -> int:
@@ -101,41 +106,41 @@ def _may_repay_twice(draft: Draft, order: OrderSnapshot, new_refund: int) -> boo
     Staff often record a debt as settled just after they refund it, before the connector has read that refund.
     """
     new_money = new_refund + max(0, draft.new_read.pending_refunds - draft.last_read.pending_refunds)
-    if new_money <= max(0, unsettled_debt(draft.view)) + _rounding(draft.view) or not can_still_ship(draft.view):
+    if new_money <= max(0, unsettled_debt(draft.view)) + _tolerance(draft.view) or not can_still_ship(draft.view):
         return False
     settled_at = [event.at for event in draft.context.recorded(MoneyOwedSettled) if event.debt == "outside"]
     is_refund_earlier = bool(settled_at) and order.updated_at <= settled_at[-1]
     if is_refund_earlier and draft.last_read.explained < draft.view.process.settled["outside"]:
         return False
-    kept = Draft(draft.initial, draft.last_read, draft.context).kept()
+    kept_units = Draft(draft.initial, draft.last_read, draft.context).kept()
     expected = {line.id: line.quantity - line.refunded for line in draft.new_read.lines}
     for line in draft.last_read.lines:
         expected_before = line.quantity - line.refunded
-        if expected.get(line.id, 0) < expected_before and kept[line.id] < expected_before:
+        if expected.get(line.id, 0) < expected_before and kept_units[line.id] < expected_before:
             return bool(settled_at)
     return False
 
 
-def _settle(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
+def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> None:
     """Record the debt that the shop has repaid or will never collect as settled."""
     view = draft.view
     debt = _debt(view)
     unsettled = unsettled_debt(view)
-    lowered = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
+    reduction = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
     amount = _match_refunds(draft, order, new_refund)
     if draft.new_read.is_unpaid and order.status in ENDED:
         amount = debt
     elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
-        cancelled_now = debt - _debt(draft.initial)  # less than `lowered` if an operator cancelled the goods first
-        amount = max(amount, lowered, cancelled_now)
-    if amount and abs(unsettled - amount) <= _rounding(view):
+        cancelled_now = debt - _debt(draft.initial)  # less than `reduction` if an operator cancelled first
+        amount = max(amount, reduction, cancelled_now)
+    if amount and abs(unsettled - amount) <= _tolerance(view):
         amount = unsettled
     if order.received:  # the shop cannot owe more than it has kept
-        kept = max(0, order.received - order.refunded)
-        amount = max(amount, unsettled - kept)
+        kept_money = max(0, order.received - order.refunded)
+        amount = max(amount, unsettled - kept_money)
     settle_debt(draft, amount)
     if order.received is None:  # such a shop refunds only up to its current total
-        draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + lowered))
+        draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + reduction))
 
 
 def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
@@ -145,17 +150,17 @@ def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     counts only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
     """
     view = draft.view
-    shop = view.process.shop
+    recorded = view.process.shop
     debt = _debt(view)
     unsettled = unsettled_debt(view)
-    refunded = max(0, shop.refunded - draft.new_read.surplus)  # less what was overpaid before the import
+    refunded = max(0, recorded.refunded - draft.new_read.surplus)  # less what was overpaid before the import
     explained_before = draft.new_read.explained
     repaid = min(new_refund, max(0, refunded - explained_before))
-    if unsettled > 0 and abs(unsettled - new_refund) <= _rounding(view):  # it is for the debt, not the overpayment
+    if unsettled > 0 and abs(unsettled - new_refund) <= _tolerance(view):  # it is for the debt, not the overpayment
         repaid = new_refund
 
-    for_unknown_goods = min(refunded - explained_before, shop.refunded - shop.itemized)
-    has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _rounding(view)
+    for_unknown_goods = min(refunded - explained_before, recorded.refunded - recorded.itemized)
+    has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _tolerance(view)
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
     has_kept_only_downloads = view.order.is_ending() and not draft.shipped()
@@ -167,7 +172,7 @@ def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
         repaid = max(repaid, for_unknown_goods)
 
     explained = explained_before + repaid
-    pays_whole_debt = unsettled > 0 and abs(unsettled - repaid) <= _rounding(view)
+    pays_whole_debt = unsettled > 0 and abs(unsettled - repaid) <= _tolerance(view)
     if not pays_whole_debt:
         explained = max(explained_before, min(explained, debt))
     draft.update_read(explained=explained)
@@ -189,7 +194,7 @@ def _was_cancelled_while_in_doubt(draft: Draft) -> bool:
     return was_held
 
 
-def _rounding(view: OrderView) -> int:
+def _tolerance(view: OrderView) -> int:
     """Return by how much two amounts for the same goods can differ, because the shop rounds each line differently."""
     return len(view.placed.lines)
 

@@ -23,8 +23,8 @@ SUFFIX = "-2"
 def can_continue(draft: Draft, order: OrderSnapshot, options: ImportOptions) -> bool:
     """Return whether a successor can ship: no goods have left, and the earlier payment still covers the order."""
     view = draft.view
-    parcels = [parcel for parcel in view.fulfillments.values() if parcel.created and parcel.created.warehouse]
-    if not view.order.is_ending() or view.is_erased or any(parcel.has_left() for parcel in parcels):
+    physical = [parcel for parcel in view.fulfillments.values() if parcel.created and parcel.created.warehouse]
+    if not view.order.is_ending() or view.is_erased or any(parcel.has_left() for parcel in physical):
         return False
     settlements = draft.context.recorded(MoneyOwedSettled)
     if any(not view.process.shop.is_connector(event.by) for event in settlements):  # an operator has repaid money

@@ -22,15 +22,15 @@ def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
         number: parcel
         for number, parcel in view.fulfillments.items()
         if parcel.created
-        and parcel.created.warehouse
-        and parcel.created.sender in {"person", "customer"}
-        and not (parcel.handed_over or parcel.stood_down)
+        and parcel.created.warehouse  # digital goods have none
+        and parcel.created.sender in {"person", "customer"}  # staff ship it, or prepare it for a store pickup
+        and not (parcel.handed_over or parcel.stood_down)  # neither shipped nor cancelled
     }
 
 
 def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool) -> None:
     """Record the parcels that the shop has, and those that were shipped in the shop."""
-    _match(draft, order)
+    _match_parcels(draft, order)
     conflicts = draft.view.process.shop.conflicts
     for shipment in _new_shipments(draft, order):
         covers_rest = order.status == "completed" and not shipment.units and not draft.view.order.holds
@@ -60,19 +60,19 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
         for shipment in order.shipments:
             remaining.subtract(shipment.units)
         units = draft.totals(parcel.units)
-        if not units or units - remaining:
+        if not units or units - remaining:  # the parcel has none of the shop's lines, or too many units
             draft.conflict(_mismatch(number), once=True)
         units &= remaining
         if units:
-            shown = parcel.as_shipped()
+            shipped = parcel.as_shipped()
             tracking = _tracking(parcel)
-            carrier = shown.carrier if tracking and shown.carrier != "manual" else ""
+            carrier = shipped.carrier if tracking and shipped.carrier != "manual" else ""
             return ParcelReport(
                 number=number,
                 units=dict(units),
                 tracking=tracking,
                 carrier=carrier,
-                tracking_url=shown.tracking_url,
+                tracking_url=shipped.tracking_url,
                 is_pickup=parcel.is_pickup(),
             )
         mark_reported(draft, number)
@@ -83,7 +83,7 @@ def unreported_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     """Return, by the shop's line, the units that had left without the shop's knowledge when it changed the order."""
     last_read = draft.initial.process.shop.last_read
     if order.status != "open" and (last_read is None or last_read.status == "completed"):
-        return Counter()
+        return Counter()  # assume that the shop knew of every parcel
     return draft.totals(tuple(units for parcel in _unreported(draft).values() for units in parcel.units))
 
 
@@ -92,6 +92,7 @@ def has_unreported(draft: Draft) -> bool:
 
 
 def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
+    """Record that the shop has the parcel as `shipment`, or else that the parcel is not to be reported."""
     tracking = _tracking(draft.view.fulfillments[number])
     draft.record(ParcelReported(parcel=number, shipment=shipment, tracking=tracking, at=draft.context.now))
 
@@ -106,8 +107,8 @@ def _unreported(draft: Draft) -> dict[int, Fulfillment]:
 
 
 def _tracking(parcel: Fulfillment) -> str:
-    shown = parcel.as_shipped()
-    return (shown.tracking or "") if shown.is_numbered and not parcel.is_pickup() else ""
+    shipped = parcel.as_shipped()
+    return (shipped.tracking or "") if shipped.is_numbered and not parcel.is_pickup() else ""
 
 
 def _mismatch(number: int) -> str:
@@ -116,7 +117,7 @@ def _mismatch(number: int) -> str:
     )
 
 
-def _match(draft: Draft, order: OrderSnapshot) -> None:
+def _match_parcels(draft: Draft, order: OrderSnapshot) -> None:
     """Pair parcels with unmatched shipments, exact pairs first. Parcels in one box share their tracking number."""
     for is_exact in (True, False):
         for number, parcel in _unreported(draft).items():
@@ -145,11 +146,11 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
     """Omit the shipments that are known, and those that only repeat the tracking number of a parcel."""
     reports = draft.view.process.shop.reports
     known = {report.shipment for report in reports}.union(draft.last_read.shipments)
-    left = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
-    unmatched = left - {report.tracking for report in reports if report.shipment}
+    shipped_tracking = {_tracking(parcel) for parcel in draft.view.fulfillments.values() if parcel.has_left()} - {""}
+    unmatched_tracking = shipped_tracking - {report.tracking for report in reports if report.shipment}
     new = []
     for shipment in order.shipments:
-        repeats_tracking = shipment.tracking in (unmatched if shipment.units else left)
+        repeats_tracking = shipment.tracking in (unmatched_tracking if shipment.units else shipped_tracking)
         if shipment.id not in known and not repeats_tracking:
             new.append(shipment)
     return new
@@ -158,9 +159,9 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
 def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None:
     """Ship the one parcel that staff must have meant, or else report a conflict."""
     fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not has_unreported(draft) else []
-    exact = [(number, lines) for number, lines in fitting if lines is None]
-    if len(exact) == 1 or len(fitting) == 1:
-        number, lines = (exact or fitting)[0]
+    whole = [(number, lines) for number, lines in fitting if lines is None]
+    if len(whole) == 1 or len(fitting) == 1:
+        number, lines = (whole or fitting)[0]
         refusal = draft.run(
             ShipParcel, parcel=number, tracking=shipment.tracking, carrier=shipment.carrier, lines=lines
         )
@@ -187,7 +188,7 @@ def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Ma
 
 
 def _follow_completion(draft: Draft) -> None:
-    """Ship the order's only parcel if staff have it. With several, `completed` may mean only the first."""
+    """Ship the order's only parcel if it is on the pick list. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
         is_only_parcel = parcel.picking and draft.totals(parcel.units) == draft.to_ship() and not has_unreported(draft)
         if is_only_parcel and not draft.view.order.holds:
@@ -199,7 +200,7 @@ def _follow_completion(draft: Draft) -> None:
 
 
 def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
-    """Report what has changed on either side since a parcel was reported. A parcel is never reported again."""
+    """Record a conflict for a change on either side since a parcel was reported. It is never reported again."""
     shipments = {shipment.id: shipment for shipment in order.shipments}
     reports = [report for report in draft.view.process.shop.reports if report.shipment]
     for report in reports:
@@ -207,6 +208,5 @@ def _check_reports(draft: Draft, order: OrderSnapshot) -> None:
         if report.shipment not in shipments:
             draft.conflict(f"the shipment of parcel {report.parcel} was removed in the shop", once=True)
         elif tracking not in {report.tracking, shipments[report.shipment].tracking}:
-            draft.conflict(
-                f"the shop lacks the corrected tracking number {tracking} of parcel {report.parcel}", once=True
-            )
+            description = f"the shop lacks the corrected tracking number {tracking} of parcel {report.parcel}"
+            draft.conflict(description, once=True)

@@ -12,10 +12,10 @@ from orderwright.application.queries.display_formatting import format_duration
 from orderwright.application.settings.shop_settings import ShopSettings
 
 CHECK_PREFIX = "shop:"
-"""With a space, the check of a shop named `orders` would have the name of another check."""
+"""Starts the name of a shop's check. With a space, a shop named `orders` would clash with the check `shop orders`."""
 MISSED_INTERVALS = 3
 PASS_S = 120.0
-"""The time allowed for the pass itself."""
+"""A shop is behind once `MISSED_INTERVALS` and this time for the pass itself have passed."""
 _CHECK_PROCESS = "check that `orderwright shop-sync` is running with the current settings, and read its log"
 
 

@@ -24,10 +24,10 @@ from orderwright.domain.streams import split_fulfillment_id, stock_stream, wareh
 
 
 class _Demand(NamedTuple):
-    """An order's units of one SKU that were in no parcel when it had `parcels` parcels."""
+    """An order's units of one SKU that are in no parcel, and its highest parcel number when the order was read."""
 
     units: int
-    parcels: int
+    last_parcel: int
 
 
 class Catalog(NamedTuple):
@@ -46,7 +46,7 @@ class Catalog(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SaleableStock:
-    """The stock on sale at the tracked `warehouses`. `untracked` holds the encoded SKUs that the others supply."""
+    """The stock on sale at `warehouses`. `untracked` has the encoded SKUs of the warehouses without tracked stock."""
 
     store: TransactionalStore
     unshipped_orders: Callable[[], Sequence[str]]
@@ -56,8 +56,8 @@ class SaleableStock:
     def classify(self, products: Iterable[Product]) -> Catalog:
         """Sort the products by whether their stock can be published. Omit those of warehouses without tracked stock."""
         products = list(products)
-        uses = Counter(product.sku for product in products)
-        on_sale = {encode_id(sku) for sku in uses if sku}
+        products_per_sku = Counter(product.sku for product in products)
+        on_sale = {encode_id(sku) for sku in products_per_sku if sku}
         recipes = self.store.bundles.recipes(on_sale)
         known = self._known(on_sale.union(part.sku for recipe in recipes.values() for part in recipe))
         catalog = Catalog(publishable=[], without_sku=[], shared_sku=[], unknown=[], not_counted=[])
@@ -71,7 +71,7 @@ class SaleableStock:
                 continue
             elif not skus <= known:
                 catalog.unknown.append(product)
-            elif uses[product.sku] > 1:
+            elif products_per_sku[product.sku] > 1:
                 catalog.shared_sku.append(product)
             elif product.quantity is None:
                 catalog.not_counted.append(product)
@@ -118,10 +118,10 @@ class SaleableStock:
             for view in read_views(self.store, order_ids):
                 digital = {line.number for line in view.placed.lines if line.digital}
                 physical = [units for units in view.order.to_plan() if units.line not in digital]
-                parcels = max(view.fulfillments, default=0)
+                last_parcel = max(view.fulfillments, default=0)
                 for units in physical:
                     earlier = demand[units.sku].get(view.order_id, _Demand(0, 0)).units
-                    demand[units.sku][view.order_id] = _Demand(earlier + units.quantity, parcels)
+                    demand[units.sku][view.order_id] = _Demand(earlier + units.quantity, last_parcel)
         return demand
 
     def _stocks(self, skus: Collection[str]) -> dict[str, dict[str, Stock]]:
@@ -133,7 +133,7 @@ class SaleableStock:
 
 
 def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Counter[str], Counter[str]]:
-    """Return the units that all shops reserved for orders which Orderwright lacks, and those in this shop's figures."""
+    """Return all shops' reserved units that no order here covers, and the reserved units in this shop's figures."""
     uncounted = Counter[str]()
     included = Counter[str]()
     for name, row in rows:
@@ -145,10 +145,10 @@ def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Cou
 
 def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:
     """Return the unallocated units less the demand, except for demand that was allocated after the orders were read."""
-    missing = Counter({order_id: item.units for order_id, item in demand.items()})
+    still_needed = Counter({order_id: item.units for order_id, item in demand.items()})
     for stock in levels:
         for parcel, quantity in stock.allocations.items():
             order_id, number = split_fulfillment_id(parcel)
-            if order_id in demand and number > demand[order_id].parcels:
-                missing[order_id] -= quantity
-    return sum(stock.unallocated() for stock in levels) - (+missing).total()
+            if order_id in demand and number > demand[order_id].last_parcel:
+                still_needed[order_id] -= quantity
+    return sum(stock.unallocated() for stock in levels) - (+still_needed).total()

@@ -42,7 +42,7 @@ class StockPublisher:
             yield Entry(product.sku, "stock", f"{product.quantity} to {quantity}{suffix}")
 
     def publish(self, products: Products, lease: Lease) -> Iterator[Entry]:
-        """Write the quantities that differ. While an order is unread or a report is in doubt, only lower them."""
+        """Write changed quantities. Only lower them while a change is unread or a parcel report is pending."""
         errors = []
         if isinstance(products, Exception):
             errors.append(f"cannot read the shop's stock: {products}")
