@@ -5,7 +5,8 @@ it needs: at its home, and then at the other warehouses that may ship it. An ord
 ahead of it leave. The result therefore does not depend on which order's job runs first. A bundle ships from one
 warehouse, so an order first reserves whole bundles wherever it finds them.
 
-A queue can be very long, so the common cases are decided from its totals.
+A queue can be very long, so the common cases are decided from its totals. `free` holds the unallocated units that no
+earlier order has reserved. An order is "limited" if its `only_at` lists the only warehouses that may ship it.
 """
 
 from collections import Counter, defaultdict
@@ -73,8 +74,8 @@ class BackorderQueue:
     ) -> dict[str, int]:
         """Return the units that the orders ahead leave at each warehouse. Above `needed`, the numbers can be too low.
 
-        An order that is not in the queue comes last, unless it has a place `since` an earlier time. `parts` are the
-        queues of the other SKUs of `bundles`.
+        An order that is not in the queue comes last, unless `since` gives it an earlier place. `parts` are the queues
+        of the other components of the bundles that wait for this SKU.
         """
         stocks = {warehouse: ledger.stock() for warehouse, ledger in self._ledgers.items()}
         queues = [self, *parts]
@@ -87,20 +88,20 @@ class BackorderQueue:
 
         # Where a bundle reserves its units depends on its other parts, so their queues count too.
         if len(stocked) > 1 and self._has_whole_bundle(free_by_sku):
-            return self._walk(_merged_entries(queues), free_by_sku, queued, place)
+            return self._left_for_order(_merged_entries(queues), free_by_sku, queued, place)
         # Each warehouse that has a queue has enough for all of it, and for this order.
         if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
             return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
         # If some orders are limited to certain warehouses, what is left depends on the sequence of the orders.
         totals = self._usable_totals(free)
         if len(totals) > 1 and any(total.only_at for total in totals):
-            return self._walk(self.entries(), free_by_sku, queued, place)
+            return self._left_for_order(self.entries(), free_by_sku, queued, place)
         # Otherwise sums are enough: those of the whole queue if that leaves enough, or else of the orders ahead.
         left = _left_by(totals, free)
         if place is None or not totals or all(left[warehouse] >= needed for warehouse in stocked):
             return left
         kinds = {(total.home, total.only_at) for total in totals}
-        ahead = [_Total(home, only_at, self._ahead(home, only_at, order_id, place)) for home, only_at in kinds]
+        ahead = [_Total(home, only_at, self._units_ahead(home, only_at, order_id, place)) for home, only_at in kinds]
         return _left_by(ahead, free)
 
     def orders_behind_bundle(self, order_id: str, parts: Iterable["BackorderQueue"]) -> list[str]:
@@ -116,7 +117,7 @@ class BackorderQueue:
             return []
         found = []
         is_behind = False
-        for entry in self._turns(_merged_entries(queues), free_by_sku):
+        for entry in self._reserve_in_turn(_merged_entries(queues), free_by_sku):
             if entry.sku != self.sku:
                 continue
             if is_behind and entry.quantity and any(free.get(warehouse) for warehouse in entry.claim.only_at):
@@ -126,9 +127,9 @@ class BackorderQueue:
         return found
 
     def gainers(self, changes: Mapping[str, int], may_be_whole: Callable[[Recipe, str], bool]) -> list[Entry]:
-        """Return the orders that gain from the latest uncommitted events, whose number is given by warehouse.
+        """Return the orders that can get more units because of the latest uncommitted events.
 
-        `may_be_whole` says whether a warehouse may have all parts of a bundle.
+        `changes` counts those events by warehouse. `may_be_whole` says whether a warehouse may have a complete bundle.
         """
         if not self._may_have_gainers(changes, may_be_whole):
             return []
@@ -149,7 +150,7 @@ class BackorderQueue:
 
     def _has_whole_bundle(self, free: Mapping[str, Mapping[str, int]]) -> bool:
         """Return whether any warehouse has all parts of a waiting bundle. `free` is by SKU and warehouse."""
-        return any(_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in self._ledgers)
+        return any(_count_whole(bundle, free, warehouse) for bundle in self.bundles() for warehouse in self._ledgers)
 
     def _has_limited_order(self, free: Mapping[str, int]) -> bool:
         """Return whether an order that only some warehouses may ship can use any of the free units."""
@@ -164,28 +165,28 @@ class BackorderQueue:
                     totals.append(_Total(home, only_at, quantity))
         return totals
 
-    def _walk(
+    def _left_for_order(
         self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
     ) -> dict[str, int]:
-        """Reserve for one order after the other, up to the `queued` order or else to `place`, and return the rest."""
-        for entry in self._turns(entries, free):
+        """Return what is left once the orders ahead of the order ID `queued`, or else of `place`, have reserved."""
+        for entry in self._reserve_in_turn(entries, free):
             is_own = entry.order_id == queued and entry.sku == self.sku
             is_newer = not queued and place is not None and entry.since > place
             if is_own or is_newer:
                 break
         return free[self.sku]
 
-    def _turns(self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]]) -> Iterator[Entry]:
+    def _reserve_in_turn(self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]]) -> Iterator[Entry]:
         """Yield each order's entries and then take its units out of `free`, until no unit of this SKU is left."""
         begun = defaultdict[str, Counter[str]](Counter)
-        for (_, order_id), group in groupby(entries, key=_place):
+        for (_, order_id), group in groupby(entries, key=_sort_key):
             if not any(free[self.sku].values()):
                 return
             order = list(group)
             yield from order
             _reserve_for_order(free, order, begun[order_id])
 
-    def _ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
+    def _units_ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
         """Add up the units of one kind that wait at `home` ahead of an order, until they need all the stock."""
         stock = self._ledgers[home].stock()
         all_stock = sum(self.unallocated().values())
@@ -245,19 +246,19 @@ class BackorderQueue:
 _TICK = timedelta(microseconds=1)
 
 
-def _place(entry: Entry) -> tuple[datetime, str]:
+def _sort_key(entry: Entry) -> tuple[datetime, str]:
     return entry.since, entry.order_id
 
 
 def _merged_entries(queues: Iterable[BackorderQueue]) -> Iterator[Entry]:
-    return merge(*(queue.entries() for queue in queues), key=_place)
+    return merge(*(queue.entries() for queue in queues), key=_sort_key)
 
 
 def _unallocated_by_sku(queues: Iterable[BackorderQueue]) -> dict[str, dict[str, int]]:
     return {queue.sku: queue.unallocated() for queue in queues}
 
 
-def _whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str) -> int:
+def _count_whole(bundle: Recipe, free: Mapping[str, Mapping[str, int]], warehouse: str) -> int:
     """Return how many complete bundles the warehouse has."""
     return min(free.get(part.sku, {}).get(warehouse, 0) // part.quantity for part in bundle)
 
@@ -277,8 +278,8 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
         others = entry.claim.only_at or free[entry.sku]
         for warehouse in (*begun, entry.home, *others):
             missing = min(unreserved[part.sku] // part.quantity for part in parts)
-            completable = min(begun[warehouse], _whole(parts, free, warehouse))
-            count = min(missing, max(completable, _whole(bundle, free, warehouse)))
+            completable = min(begun[warehouse], _count_whole(parts, free, warehouse))
+            count = min(missing, max(completable, _count_whole(bundle, free, warehouse)))
             if not count:
                 continue
             if parts != bundle:

@@ -100,7 +100,6 @@ def describe_cost(cost: Money) -> str:
 
 
 def needs_customs(origin: Address, destination: Address) -> bool:
-    """Return whether a parcel between these addresses needs a customs declaration."""
     return _customs_area(origin) != _customs_area(destination)
 
 

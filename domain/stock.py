@@ -252,7 +252,6 @@ def fold(events: Iterable[StockEvent], state: Stock | None = None) -> Stock:
 
 
 def evolve(stock: Stock, event: StockEvent) -> Stock:
-    """Return the state after applying `event`."""
     return fold([event], stock)
 
 
@@ -268,7 +267,6 @@ class StockCommand(Struct, frozen=True, kw_only=True):
 
 
 def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:
-    """Apply the command's rule."""
     return command.decide(stock)
 
 
@@ -465,7 +463,7 @@ class _UndoRecord(NamedTuple):
     incoming: Mapping[str, Incoming]
     counted_at: datetime | None
     entry: int | None = None  # the quantity of that allocation or backorder, or None if there was none
-    position: Fraction | int = 0
+    position: Fraction | int = 0  # the backorder's sort key, with which it returns to its position in the queue
     claim: Claim = _PLAIN_CLAIM
 
 
@@ -525,7 +523,7 @@ class Ledger:
                 self._backordered += quantity - self._backorders.get(order_id, 0)
                 self._set_backorder(order_id, quantity, convert(event, Claim, from_attributes=True))
                 if order_id not in self._positions:
-                    self._join(order_id, event.since)
+                    self._assign_position(order_id, event.since)
             case BackorderWithdrawn(order_id=order_id):
                 self._backordered -= self._backorders.get(order_id, 0)
                 self._remove_backorder(order_id)
@@ -535,7 +533,7 @@ class Ledger:
                 self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
             case _:
-                self._book(event)
+                self._apply_booking(event)
         self.version += 1
 
     def propose(self, event: StockEvent) -> None:
@@ -606,7 +604,7 @@ class Ledger:
     def _latest(self, count: int) -> list[_UndoRecord]:
         return self._proposed[len(self._proposed) - count :]
 
-    def _book(self, event: BookingEvent) -> None:
+    def _apply_booking(self, event: BookingEvent) -> None:
         self._on_hand += sum(movements(event).values())
         match event:
             case StockReceived(delivery=delivery):
@@ -660,8 +658,8 @@ class Ledger:
         self._claims.pop(order_id, None)
         self._positions.pop(order_id, None)
 
-    def _join(self, order_id: str, since: datetime | None) -> None:
-        """Give the order that was just appended its position. An order that has lost its units can come before others.
+    def _assign_position(self, order_id: str, since: datetime | None) -> None:
+        """Give the order that was just appended its position. It goes before the orders that have a later `since`.
 
         Its position is then a fraction between those of its neighbors, so that no other position changes.
         """
@@ -679,10 +677,9 @@ class Ledger:
             self._next_position += 1
         else:
             self._positions[order_id] = Fraction(position_ahead + position_behind, 2)
-            self._sort()
+            self._sort_queue()
 
     def _restore_backorder(self, order_id: str, change: _UndoRecord) -> None:
-        """Undo a backorder change."""
         if change.entry is None:
             self._remove_backorder(order_id)
             return
@@ -690,9 +687,8 @@ class Ledger:
         self._set_backorder(order_id, change.entry, change.claim)
         self._positions[order_id] = change.position
         if was_removed:
-            self._sort()
+            self._sort_queue()
 
-    def _sort(self) -> None:
-        """Sort the whole queue, which is rarely needed."""
+    def _sort_queue(self) -> None:
         in_sequence = sorted(self._backorders, key=self._positions.__getitem__)
         self._backorders = {order_id: self._backorders[order_id] for order_id in in_sequence}

@@ -68,7 +68,7 @@ def has_doubtful_write_off(events: Iterable[StockEvent], since: datetime) -> boo
         if isinstance(event, StockAdjusted) and event.quantity < 0 and event.at >= since:
             write_offs.append(event.at)
         elif isinstance(event, StockCounted) and event.packed_included:
-            # The count's own difference is booked when it is entered, at `event.at`.
+            # The count settles the write-offs up to `counted_at`, and its own, which is booked at `event.at`.
             write_offs = [at for at in write_offs if event.counted_at < at < event.at]
     return bool(write_offs)
 

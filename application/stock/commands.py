@@ -183,33 +183,33 @@ def _plan_receipt(
         notice = _unexpected_units(receipt, context, is_announced=bool(history.announcements))
         return stock_command.StockPlan([(receipt.stream(), receive)], notice)
     quantity = positive(receipt.quantity, "quantity")
-    surplus = quantity - transfer.unreceived()
+    excess = quantity - transfer.unreceived()
     origin = transfer.first.origin
     notices = []
-    if surplus > 0:
-        notices.append(f"{surplus} x {receipt.sku} arrived beyond the expected units, so count it at {origin}")
+    if excess > 0:
+        notices.append(f"{excess} x {receipt.sku} arrived beyond the expected units, so count it at {origin}")
     elif transfer.destination != receipt.warehouse:
         notices.append(f"{receipt.sku} of transfer {receipt.delivery} was sent to {transfer.destination}")
     changes = []
     for warehouse, event in transfer.receive(receipt.warehouse, quantity, by=context.actor, at=context.now):
         history.apply(receipt.stream(warehouse), event)
         changes.append((receipt.stream(warehouse), stocks.Record(event=event)))
-        is_explained = surplus > 0 and warehouse == origin
-        if isinstance(event, stocks.StockCountRequested) and not is_explained:
+        has_notice = excess > 0 and warehouse == origin
+        if isinstance(event, stocks.StockCountRequested) and not has_notice:
             notices.append(count_notice(receipt.sku, warehouse))
     based_on = {stream: history.version(stream) for stream, _ in changes}
     return stock_command.StockPlan(changes, "; ".join(notices), based_on)
 
 
 def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext, *, is_announced: bool) -> str:
-    """Name any excess units, or what was expected instead. Refuse a misspelling of an expected delivery's ID."""
+    """Return a notice of excess units or of what was expected instead. Refuse a misspelling of an expected ID."""
     name = receipt.delivery
     sku = receipt.sku
-    awaited = context.stock[receipt.stream()].incoming
+    awaited = context.stock[receipt.stream()].incoming  # the expected deliveries by ID
     if incoming := awaited.get(name):
-        surplus = receipt.quantity - incoming.outstanding
-        return f"{surplus} x {sku} arrived beyond the expected units" if surplus > 0 else ""
-    if meant := [other for other in awaited if _spelling(other) == _spelling(name)]:
+        excess = receipt.quantity - incoming.outstanding
+        return f"{excess} x {sku} arrived beyond the expected units" if excess > 0 else ""
+    if meant := [other for other in awaited if _without_separators(other) == _without_separators(name)]:
         raise CommandRefused(f"{sku} is not expected in {name}; did you mean {meant[0]}?", field="delivery")
     if others := [other for other in context.warehouses if name in context.stock[receipt.stream(other)].incoming]:
         return f"{sku} of delivery {name} is still expected at {others[0]}"
@@ -218,5 +218,5 @@ def _unexpected_units(receipt: ReceiveStock, context: stock_command.StockContext
     return f"{sku} is not among the outstanding units of delivery {name}" if is_announced else ""
 
 
-def _spelling(delivery: str) -> str:
+def _without_separators(delivery: str) -> str:
     return re.sub(r"[\s_-]", "", delivery.casefold())

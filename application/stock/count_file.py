@@ -1,7 +1,8 @@
 """Read the quantities of a count from a CSV file: our own columns, or an export of Shopify, WooCommerce or Odoo.
 
-An export lists a whole catalog, so its rows that are no stock are skipped. WooCommerce's `Stock` and Shopify's columns
-per location exclude the units that the shop has reserved for open orders, although those are still on hand.
+An export lists a whole catalog, so rows without stock of their own are skipped. WooCommerce's `Stock` and Shopify's
+columns per location exclude the units that the shop has reserved for open orders, although those are still on hand.
+A `place` is a stock location in an export, whereas a row's `.location` is its position in the file, for messages.
 """
 
 import re
@@ -68,7 +69,7 @@ class CountFile:
             yield row._replace(units=row.units + units)
 
     def _export_rows(self, layout: _Layout) -> Iterator[StockRow]:
-        """Yield the stock of all locations, each in place of a warehouse, and list the rows that are no stock."""
+        """Yield the stock of all places, with the place as the row's `warehouse`. Warn about each skipped row."""
         columns = [Column(layout.sku), Column("location", required=False), Column("type", required=False)]
         columns += [Column(name, numeric=name == layout.quantities[-1], exact=True) for name in layout.quantities]
         table = Table(self.path, columns)
@@ -81,7 +82,7 @@ class CountFile:
             if has_names:  # Odoo writes only the name of a product that has no SKU
                 match = _ODOO_PRODUCT.match(sku)
                 sku = match[1] if match else ""
-            for place, quantity in _quantities(layout, record).items():
+            for place, quantity in _quantities_by_place(layout, record).items():
                 reason = _why_no_stock(sku, quantity, record.cells["type"])
                 if reason:
                     subject = " at ".join(filter(None, [sku[:64] or "the row", place[:64]]))
@@ -96,16 +97,16 @@ class CountFile:
         places = sorted({row.warehouse for row in rows})
         names = ", ".join(repr(place[:64]) for place in places[:20])
         if not self.warehouse:
-            if self.locations or self.reserved is not None or not all(re.fullmatch(r"[\w.]+", p) for p in places):
+            are_warehouse_ids = all(re.fullmatch(r"[\w.]+", place) for place in places)
+            if self.locations or self.reserved is not None or not are_warehouse_ids:
                 raise CommandRefused("name the warehouse that has this stock: stock count WAREHOUSE --file FILE")
             return list(rows)
         if len(places) > 1 and "" in places:
             unplaced = next(row for row in rows if not row.warehouse)
             raise CommandRefused("the location is empty; enter a value", field=unplaced.location)
         if len(places) > 1 and not self.locations:
-            advice = (
-                "keep only the rows of one" if isinstance(self.path, MemoryFile) else "select yours with --location"
-            )
+            is_upload = isinstance(self.path, MemoryFile)
+            advice = "keep only the rows of one" if is_upload else "select yours with --location"
             raise CommandRefused(f"the file has stock at several locations ({names}); {advice}")
         selected = set() if self.locations else set(places)
         for location in self.locations:
@@ -150,8 +151,7 @@ def _layout_of(names: Sequence[str]) -> _Layout | None:
     return None
 
 
-def _quantities(layout: _Layout, record: Row) -> dict[str, str]:
-    """Return a row's quantities by location."""
+def _quantities_by_place(layout: _Layout, record: Row) -> dict[str, str]:
     if layout.has_location_columns:
         return {name: record.cells[name] for name in layout.quantities}
     filled = [record.cells[name] for name in layout.quantities if record.cells[name]]

@@ -72,8 +72,6 @@ class CountStock(StockQuantityCommand):
 
 
 class Assessment(NamedTuple):
-    """What a count would change."""
-
     command: CountStock
     comparison: Comparison
     plan: StockPlan
@@ -104,7 +102,7 @@ class CountHistory:
             if context.stock.version(count.stream()) and counted_at >= oldest:
                 released_since[count.stream()] = counted_at - MAX_AGE
         self._released = store.stock.released_parcels(released_since) if released_since else {}
-        streams = {_parcel_stream(name): 0 for count in may_miss_parcels for name in self._parcels(count)}
+        streams = {_parcel_stream(name): 0 for count in may_miss_parcels for name in self._parcel_ids(count)}
         self._parcel_events = _by_stream(store.read(streams) if streams else ())
 
     def assess(self, count: CountStock) -> Assessment:
@@ -112,7 +110,7 @@ class CountHistory:
         count.refuse_bundle(self._bundles)
         context = self._context
         stream = count.stream()
-        at = self._time(count)
+        at = self._counted_at(count)
         stock = context.stock[stream]
         recent = self._events(count)
         packed = 0 if count.packed_included else self._packed_units(count, at)
@@ -134,19 +132,19 @@ class CountHistory:
         changes: list[stocks.StockCommand] = [adjust, stocks.Record(event=counted)]
         if comparison.difference > 0 and comparison.arrived:  # the count may include the transfer's units
             request = stocks.StockCountRequested(delivery=comparison.arrived, at=context.now)
-            changes.insert(0, stocks.Record(event=request))  # a repeated command is compared with its last event
+            changes.insert(0, stocks.Record(event=request))  # `counted` must stay last, to detect a repeat
             warnings.append(count_notice(count.sku, count.warehouse))
         plan = StockPlan(
             changes=[(stream, change) for change in changes],
             notice="; ".join([_explain(comparison, packed, stock), *warnings]),
             based_on={stream: context.stock.version(stream)},
             counted_parcels={
-                name for name in stock.allocations if count.packed_included or self._parcel(name, context.now).packed
+                name for name in stock.allocations if count.packed_included or self._parcel_at(name, context.now).packed
             },
         )
         return Assessment(count, comparison, plan, bool(warnings))
 
-    def _time(self, count: CountStock) -> datetime:
+    def _counted_at(self, count: CountStock) -> datetime:
         now = self._context.now
         if count.at and not now - MAX_AGE <= count.at <= now + MAX_CLOCK_SKEW:
             problem = "in the future" if count.at > now else f"more than {MAX_AGE.days} days ago"
@@ -154,25 +152,25 @@ class CountHistory:
         return min(count.at or now, now)
 
     def _events(self, count: CountStock) -> list[RecordedEvent]:
-        """Return the recent events that the stock levels include."""
+        """Return the SKU's events since the count, except those that are newer than the loaded stock levels."""
         version = self._context.stock.version(count.stream())
         return [row for row in self._recent.get(count.stream(), ()) if row.version <= version]
 
-    def _parcels(self, count: CountStock) -> set[str]:
+    def _parcel_ids(self, count: CountStock) -> set[str]:
         """Return the parcels that may have contained the SKU. Cancelled units stay in a box until it is unpacked."""
         shipped = {
             row.event.fulfillment_id for row in self._events(count) if isinstance(row.event, stocks.StockShipped)
         }
         return shipped.union(self._context.stock[count.stream()].allocations, self._released.get(count.stream(), ()))
 
-    def _parcel(self, name: str, at: datetime) -> fulfillments.Fulfillment:
+    def _parcel_at(self, name: str, at: datetime) -> fulfillments.Fulfillment:
         """Return the parcel as it was at `at`. One that was created later is returned as just created."""
         rows = self._parcel_events.get(_parcel_stream(name), ())
         return fulfillments.DECIDER.fold(row.event for row in rows if row.recorded_at <= at or row.version == 1)
 
     def _packed_units(self, count: CountStock, at: datetime) -> int:
         """Return the units in packed parcels at `at`. Refuse a count that does not say whether it includes them."""
-        parcels = [self._parcel(name, at) for name in self._parcels(count)]
+        parcels = [self._parcel_at(name, at) for name in self._parcel_ids(count)]
         units = sum(by_sku(parcel.packed).get(encode_id(count.sku), 0) for parcel in parcels if not parcel.has_left())
         if units and count.packed_included is None:
             raise CommandRefused(

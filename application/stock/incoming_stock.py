@@ -45,7 +45,7 @@ class ExpectStock(stock_command.StockQuantityCommand):
     def __post_init__(self) -> None:
         super().__post_init__()
         not_negative(self.quantity, "quantity")
-        _check_delivery(self)
+        _normalize_delivery_id(self)
         _check_date(self.date)
 
     def key_scope(self) -> str:
@@ -102,7 +102,7 @@ class TransferStock(stock_command.StockQuantityCommand):
         stock_command.check_warehouse(self.destination, "destination")
         if self.destination == self.warehouse:
             raise CommandRefused("must differ from the warehouse that sends the units", field="destination")
-        _check_delivery(self)
+        _normalize_delivery_id(self)
         _check_date(self.date)
 
     def idempotency_key(self, _key: str) -> str:
@@ -158,7 +158,7 @@ class CancelIncomingStock(stock_command.StockCommand):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        _check_delivery(self)
+        _normalize_delivery_id(self)
 
     def key_scope(self) -> str:
         return self.delivery
@@ -169,7 +169,7 @@ class CancelIncomingStock(stock_command.StockCommand):
         for command in commands:
             if (command.stream(), command.delivery) not in known:
                 raise NotFound(f"{command.warehouse} never expected {command.sku} in delivery {command.delivery}")
-        returned = defaultdict[str, list[stock_command.StockCommand]](list)
+        returned = defaultdict[str, list[stock_command.StockCommand]](list)  # transfers that are back at their origin
         for command in commands:
             if command.lost is False:
                 returned[command.delivery].append(command)
@@ -200,7 +200,7 @@ class CancelIncomingStock(stock_command.StockCommand):
             delivery=self.delivery, quantity=units, lost=bool(self.lost), by=by, at=at
         )
         changes: list[tuple[str, stocks.StockCommand]] = [(stream, stocks.Record(event=event))]
-        if incoming.origin:
+        if incoming.origin:  # a transfer, which a negative quantity reverses
             changes.append((self.stream(incoming.origin), _transfer(-units, self.delivery, self.warehouse, context)))
         if self.lost:
             loss = stocks.Adjust(quantity=-units, reason=f"lost in transfer {self.delivery}", by=by, at=at)
@@ -210,7 +210,7 @@ class CancelIncomingStock(stock_command.StockCommand):
             origin = self.stream(incoming.origin)
             transfer = history.find(self)
             based_on[origin] = history.version(origin)
-            if transfer and transfer.found[incoming.origin]:
+            if transfer and transfer.found[incoming.origin]:  # a count or a receipt there may have added the units
                 request = stocks.StockCountRequested(delivery=self.delivery, at=at)
                 changes.append((origin, stocks.Record(event=request)))
                 notice = count_notice(self.sku, incoming.origin)
@@ -265,7 +265,7 @@ def _transfer(
     )
 
 
-def _check_delivery(command: ExpectStock | TransferStock | CancelIncomingStock) -> None:
+def _normalize_delivery_id(command: ExpectStock | TransferStock | CancelIncomingStock) -> None:
     object.__setattr__(command, "delivery", id_encoding.validate_id(command.delivery, "delivery"))
 
 

@@ -51,7 +51,6 @@ class ProductQuery:
         return cls(stock=stock, bundles=bundles, configured=configured)
 
     def known(self, skus: Iterable[str]) -> dict[str, Product]:
-        """Return the products of those SKUs that are known."""
         wanted = set(skus)
         products = {sku: Product(sku, self.configured[sku], None) for sku in wanted if sku in self.configured}
         rows = self.stock.models.on_primary().products([encode_id(sku) for sku in wanted]) if wanted else []
@@ -61,7 +60,6 @@ class ProductQuery:
         return products
 
     def names(self, skus: Iterable[str]) -> dict[str, str]:
-        """Return the names of those SKUs that have one."""
         return {sku: product.name for sku, product in self.known(skus).items() if product.name}
 
     def encoded_names(self, skus: Iterable[str]) -> dict[str, str]:
@@ -121,6 +119,7 @@ class ProductQuery:
         return candidates[matches[0]] if matches else None
 
     def _similar(self, sku: str, spellings: Iterable[str], limit: int) -> list[str]:
+        """Return the stored SKUs that are among the `spellings`, or that sort next to `sku`."""
         models = self.stock.models.on_primary()
         found = models.similar_skus(encode_id(sku), [encode_id(text) for text in spellings], limit=limit)
         return [decode_id(other) for other in found]

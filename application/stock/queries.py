@@ -66,5 +66,4 @@ class StockQuery:
         return [replace(row, sku=decode_id(row.sku)) for row in rows]
 
     def of_components(self, recipe: Recipe, warehouse: str | None = None) -> list[StockRow]:
-        """Return the rows of a bundle's components."""
         return [row for part in recipe for row in self.levels(sku=part.sku, warehouse=warehouse)]

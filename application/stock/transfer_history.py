@@ -19,20 +19,20 @@ class TransferHistory:
         self._delivery = delivery
         self._stock = context.stock
         self._store = context.store.stock
-        self._transfers = defaultdict[str, list[Transfer]](list)
+        self._transfers = defaultdict[str, list[Transfer]](list)  # by decoded SKU
         self._versions = dict[str, int]()
-        self._received_earlier = Counter[tuple[str, str]]()
+        self._received_earlier = Counter[tuple[str, str]]()  # by (stream, delivery ID), before the transfer left
         self.announcements = self._store.announcements(delivery)
         for stream, first in self.announcements.items():
-            if first.origin:
-                warehouse, sku = _warehouse_and_sku(stream)
+            if first.origin:  # a supplier's delivery has none
+                warehouse, sku = _warehouse_and_decoded_sku(stream)
                 self._transfers[sku].append(Transfer(destination=warehouse, first=first))
         if departures := self._departures(commands):
             self._replay(departures)
 
     def apply(self, stream: str, event: BookingEvent) -> None:
         """Apply a stored event, or one that an earlier command of the batch will store."""
-        warehouse, sku = _warehouse_and_sku(stream)
+        warehouse, sku = _warehouse_and_decoded_sku(stream)
         for transfer in self._transfers[sku]:
             transfer.apply(warehouse, event)
 
@@ -90,6 +90,6 @@ class TransferHistory:
                 self._received_earlier[stream, event.delivery] -= event.quantity
 
 
-def _warehouse_and_sku(stream: str) -> tuple[str, str]:
+def _warehouse_and_decoded_sku(stream: str) -> tuple[str, str]:
     warehouse, sku = warehouse_and_sku(stream)
     return warehouse, decode_id(sku)

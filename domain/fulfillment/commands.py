@@ -2,7 +2,7 @@
 
 A fulfillment is either one parcel from one warehouse or an order's digital products. A parcel can be cancelled only
 until it is handed over to the carrier. Before each request to the carrier's API, the worker records an event such as
-`LabelStarted`. The parcel then cannot be cancelled until the result of that request is known.
+`LabelStarted`. Until the result is known, `parcel.open` names that call, and the parcel cannot be cancelled.
 """
 
 from collections.abc import Sequence
@@ -45,7 +45,7 @@ DECIDER: Decider[FulfillmentCommand, Fulfillment, events.FulfillmentEvent] = Dec
 
 
 class Create(FulfillmentCommand, frozen=True, kw_only=True):
-    """Create a fulfillment. With an empty `warehouse` it is digital and is delivered immediately."""
+    """Create a fulfillment; see `FulfillmentCreated`. Without a `warehouse`, it is digital and is delivered at once."""
 
     fulfillment_id: str
     order_id: str
@@ -213,7 +213,7 @@ class StartLabel(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordLabel(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record a purchased shipping label."""
+    """Record the result of the pending label request. For the fields, see `LabelPurchased`."""
 
     tracking: str
     carrier: str
@@ -231,8 +231,6 @@ class RecordLabel(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordLabelRefused(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record that the carrier rejected the label purchase."""
-
     code: str
     at: datetime
 
@@ -268,7 +266,7 @@ class StartLabelRefund(FulfillmentCommand, frozen=True, kw_only=True):
         is_invalid = parcel.address != self.address or parcel.voided or parcel.outdated
         has_unused_label = parcel.tracking and not parcel.handed_over and not parcel.label_refund
         must_be_replaced = is_invalid and has_unused_label
-        if not (must_be_replaced or parcel.useless_label()):
+        if not (must_be_replaced or parcel.useless_label()):  # the parcel is cancelled, or left with another label
             return []
         ordinal = parcel.label_refunds + 1
         key = call_key(parcel, f"label-refund:{ordinal}")
@@ -311,8 +309,6 @@ class StartHandOver(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordHandOver(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record that the carrier accepted the parcel."""
-
     scan_id: str
     at: datetime
 
@@ -323,8 +319,6 @@ class RecordHandOver(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordHandOverRefused(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record that the carrier rejected the parcel."""
-
     code: str
     at: datetime
 
@@ -335,8 +329,6 @@ class RecordHandOverRefused(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordDelivered(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record that the parcel was delivered."""
-
     at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
@@ -347,8 +339,6 @@ class RecordDelivered(FulfillmentCommand, frozen=True, kw_only=True):
 
 
 class RecordUndelivered(FulfillmentCommand, frozen=True, kw_only=True):
-    """Record that the parcel was lost or returned to the sender."""
-
     fate: events.Fate
     at: datetime
 

@@ -10,12 +10,11 @@ from orderwright.domain.event_summary_formatting import format_origin, format_ti
 from orderwright.domain.shipping import CustomsEntry, Size, describe_cost
 from orderwright.domain.values import Money, Units, add_units, common_units, subtract_units
 
-COLLECTED = "collected"
-UNTRACKED = "untracked"
+COLLECTED = "collected"  # the `HandedOver.scan_id` of a store pickup
+UNTRACKED = "untracked"  # the `HandedOver.scan_id` of a shipment without a tracking number
 
 Fate = Literal["lost", "returned"]
 """Why a parcel was not delivered."""
-
 
 CheckCause = Literal["shortage", "removal", "addition", "delay", "count", "deduction", "undeducted"]
 """Why a person must check a parcel or the stock. See `CheckRequested`."""
@@ -464,7 +463,7 @@ class HandedOver(TimelineEvent, frozen=True, kw_only=True):
 
 
 class Delivered(TimelineEvent, frozen=True, kw_only=True):
-    """The parcel was delivered. An untracked parcel is assumed to be delivered after a configured time."""
+    """The parcel was delivered. Without carrier tracking, Orderwright assumes that after a configured time."""
 
     at: datetime
 

@@ -1,6 +1,7 @@
 """The commands for a parcel in the warehouse, each with its rule: picks, splits and reports of a shipment.
 
 A warehouse can report the same shipment twice, or report that it shipped a parcel that was cancelled long ago.
+`parcel.open` names the call that awaits its result, and `parcel.picking` means that the warehouse accepted the pick.
 """
 
 from datetime import datetime
@@ -49,7 +50,7 @@ class StartStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
     at: datetime
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
-        if parcel.open or not parcel.picking or parcel.leaving:
+        if parcel.open or not parcel.picking or parcel.leaving:  # `leaving`: an earlier cancellation came too late
             return []
         ordinal = parcel.stand_downs + 1
         key = commands.call_key(parcel, f"stand-down:{ordinal}")
@@ -121,7 +122,7 @@ class ReportShipped(commands.FulfillmentCommand, frozen=True, kw_only=True):
     unplanned: tuple[Units, ...] = ()
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
-        known = parcel.as_shipped()
+        known = parcel.as_shipped()  # has the tracking data of an earlier report, or else of the label
         tracking = self.tracking or known.tracking or ""
         recorded: list[events.FulfillmentEvent] = []
         if not (parcel.handed_over or parcel.stood_down):

@@ -41,10 +41,10 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     outdated: bool = False  # the contents have changed since the current label was bought
     voidable_labels: tuple[events.LabelPurchased, ...] = ()  # every voidable label that was bought, oldest first
     spare: str = ""  # the tracking number of a label that went unused because the parcel shipped with another
-    label_refund: Literal["done", "refused"] | None = None
+    label_refund: Literal["done", "refused"] | None = None  # set only for a label that no new one replaces
 
     # Tracking
-    tracking: str | None = None
+    tracking: str | None = None  # None while the parcel has neither a label nor a reported tracking number
     carrier: str = ""
     tracking_url: str = ""
     followed: bool = True  # the configured carrier can track the parcel
@@ -78,7 +78,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     stood_down: bool = False  # the parcel is cancelled
     cancelled_at: datetime | None = None
 
-    # Units that were once meant to ship in the parcel
+    # Units that were once meant to ship in the parcel. Cancelling the parcel adds all of its units to `removed`.
     removed: tuple[Units, ...] = ()
     missing: tuple[Units, ...] = ()  # those of `removed` that a shortage took; written off, except for `intact`
     intact: tuple[Units, ...] = ()  # those of `missing` that are the remaining components of their bundles
@@ -92,8 +92,8 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
 
     # Requests that a person checks the goods
     checks: tuple[events.CheckRequested, ...] = ()
-    confirmed: int = 0  # this many of the first checks no longer question the contents
-    repacked: int = 0  # this many were requested before staff last packed or unpacked the parcel
+    confirmed: int = 0  # how many of `checks` were requested before a report last confirmed the contents
+    repacked: int = 0  # how many of `checks` were requested before staff last packed or unpacked the parcel
 
     def is_pickup(self) -> bool:
         """Return whether the customer collects the parcel at the store."""
@@ -144,7 +144,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     def useless_label(self) -> str:
         """Return the tracking number of an unused label that should be refunded, or an empty string."""
         left_with_label = self.sent_report is not None and self.sent_report.tracking == self.tracking
-        # Schema 1 of `SentAnyway` leaves `sent` empty. Its releases refunded even a used label, so its orders still do.
+        # Earlier releases left `sent` empty and refunded even a used label. Their orders keep that behavior.
         was_used_despite_cancellation = self.sent_anyway and self.sent and left_with_label
         if self.label_refund or was_used_despite_cancellation:
             return ""
@@ -186,7 +186,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
         return add_units(planned, self.removed) or self.units
 
     def may_be_packed(self) -> bool:
-        """Return whether staff may have packed the parcel. Unlike a warehouse service, they confirm no change."""
+        """Return whether staff may have packed the unshipped parcel, because it has a label or was on the pick list."""
         by_staff = self.created is not None and self.created.sender in {"person", "customer"}
         return by_staff and bool(self.picks or self.tracking) and not self.has_left()
 
@@ -391,7 +391,7 @@ def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Ful
             last_units=event.apply_to(parcel.last_units),
         )
     details = parcel.details
-    if details:
+    if details:  # a new line inherits the customs data of the old one
         customs = {entry.line: entry for entry in details.customs}
         for old, new in zip(event.before, event.after, strict=True):
             if old.line in customs and new.line not in customs:
@@ -407,7 +407,7 @@ def _apply_renumbered(parcel: Fulfillment, event: events.UnitsRenumbered) -> Ful
 
 
 def _end_label_refund(parcel: Fulfillment, result: Literal["done", "refused"]) -> Fulfillment:
-    """Keep the result, unless the parcel has yet to ship. Then drop its label, so that a worker buys a new one."""
+    """Record the result or, if the parcel has yet to ship, drop its label so that a worker buys a new one."""
     if parcel.stood_down or parcel.spare or parcel.handed_over:
         return replace(parcel, open=None, label_refund=result)
     return replace(parcel, open=None, tracking=None, tracking_url="", voidable=False, voided=False, outdated=False)

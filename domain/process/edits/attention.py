@@ -1,4 +1,4 @@
-"""The needs-attention items for edits that were not applied, or that may have taken goods for a download."""
+"""The needs-attention items for edits that were not applied, or that may treat physical goods as a download."""
 
 from collections.abc import Iterator
 
@@ -20,18 +20,19 @@ def refused_edit_items(view: OrderView) -> Iterator[Item]:
         if edit.refusal is None:
             continue
         request = edit.request
-        key = f"edit-{edit.request.number}"
+        key = f"edit-{request.number}"
         surcharge = view.payment.surcharges.get(request.number)
         advice = "Tell the customer, or edit the order again."
         due = format_money(surcharge.amount if surcharge else view.money(request.due))
         refusal = replace(edit.refusal, code=code_in_words(edit.refusal.code))
         to_pay_back = None
         if surcharge and surcharge.status == "captured":
-            fate = "counts toward the order" if edit.refusal.reason == "lost" else "is refunded automatically"
+            is_lost_by_restore = edit.refusal.reason == "lost"
+            fate = "counts toward the order" if is_lost_by_restore else "is refunded automatically"
             advice += f" Unless it was already refunded, the {due} paid for the edit {fate}."
         elif surcharge and surcharge.void_failed:
             advice += f" Its authorization of {due} was not voided, so check it at the payment provider."
-        elif request.paid_by:
+        elif request.paid_by:  # the shop collected the money outside the gateway
             advice += f" Pay back the {due} that you have collected for the edit."
             to_pay_back = view.money(request.due)
         elif request.token and not (surcharge or edit.refusal.code):
@@ -51,9 +52,9 @@ def assumed_download_items(view: OrderView) -> Iterator[Item]:
     """Ask about each SKU that is digital only because it replaced a download. Neither the shop nor staff said so."""
     lines = view.placed.lines
     cancelled = by_line(view.order.cancelled)
-    downloads = {line.sku for line in lines if line.digital and not line.edit}
-    swapped_in = {line.sku for line in lines if line.digital and line.quantity > cancelled[line.number]}
-    for sku in sorted(swapped_in - downloads):
+    submitted_downloads = {line.sku for line in lines if line.digital and not line.edit}
+    current_downloads = {line.sku for line in lines if line.digital and line.quantity > cancelled[line.number]}
+    for sku in sorted(current_downloads - submitted_downloads):
         key = f"download-{sku}"
         is_undelivered = any(units.sku == sku for units in open_units(view.order, view.handed_over()))
         can_edit = is_undelivered and not all(line.digital for line in lines)  # an order of downloads cannot ship

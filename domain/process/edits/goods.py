@@ -112,7 +112,7 @@ def _complete_bundles(view: OrderView, change: ParcelChange, context: Context) -
 
 
 def _declares_prices(view: OrderView, change: ParcelChange, context: Context) -> bool:
-    """Return whether the parcel has a label of ours that may include a customs declaration."""
+    """Return whether Orderwright bought a label for the parcel that may include a customs declaration."""
     parcel = view.fulfillments[change.number]
     destination = view.placed.country
     is_abroad = context.policy.sender_countries.get(change.warehouse, destination) != destination
@@ -130,14 +130,14 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
     needed = allocation.split_physical_and_digital(edited.order)[0]
     # Only a bundle takes new stock now. Without one, no demand is passed, which skips the shop's warehouse rule.
     warehouses = allocation.candidate_warehouses(edited, needed if edit.bundles else (), context)
-    remaining = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
+    kept_by_parcel = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     available = _available(edited, edit, warehouses, context)
     released = Quantities()
     parcels: list[ParcelChange] = []
     reduced: list[orders.Assignment] = []
     for assignment in view.order.assignments:
-        rest = remaining.get(assignment.fulfillment_id)
-        if rest is None:
+        rest = kept_by_parcel.get(assignment.fulfillment_id)
+        if rest is None:  # the edit cancels nothing in this parcel
             continue
         change = _change_parcel(edited, assignment, subtract_units(assignment.units, rest), needed, available)
         needed = subtract_units(needed, change.after + change.added)
@@ -147,14 +147,14 @@ def _plan(view: OrderView, edit: orders.EditRequested, context: Context) -> Edit
         if contents := add_units(rest, change.after + change.added):
             reduced.append(replace(assignment, units=contents))
     available.update({key: quantity for key, quantity in released.items() if key in available})
-    out_of_stock = _shortage(edit, needed, available) if context.warehouses else ()  # `parcels_to_repack` has none
-    tracked = [key for key, _ in available.most_common() if not context.policy.setup_of(key[0]).untracked]
-    kept = {assignment.fulfillment_id for assignment in reduced}
+    out_of_stock = _out_of_stock(edit, needed, available) if context.warehouses else ()  # `parcels_to_repack` has none
+    queues = [(name, sku) for (name, sku), _ in available.most_common() if not context.policy.setup_of(name).untracked]
+    not_emptied = {assignment.fulfillment_id for assignment in reduced}
     event = replace(
         event,
-        stood_down=tuple(name for name in event.stood_down if name not in kept),
+        stood_down=tuple(name for name in event.stood_down if name not in not_emptied),
         reduced=tuple(reduced),
-        backorders=_backorders(view.order, edit, needed, tracked),
+        backorders=_backorders(view.order, edit, needed, queues),
     )
     return EditPlan(event=event, parcels=tuple(parcels), out_of_stock=out_of_stock)
 
@@ -175,24 +175,24 @@ def _change_parcel(
     warehouse = assignment.warehouse
     origins = editing.origins(placed)
     free = Counter(by_sku(cancelled))  # the units in the parcel that no line has taken yet
-    spare = available.copy()
+    on_shelf = available.copy()
     gained = list[Units]()
-    replaced = {origins[item.line] for item in cancelled}
-    products = {(origins[item.line], item.sku) for item in as_ordered(placed.bundles, cancelled)}
+    cancelled_origins = {origins[item.line] for item in cancelled}
+    cancelled_products = {(origins[item.line], item.sku) for item in as_ordered(placed.bundles, cancelled)}
 
     def priority(item: Units) -> tuple[bool, bool]:
         """Several lines can have one origin. The one with the same product, as after a price change, comes first."""
-        return (origins[item.line], item.sku) not in products, origins[item.line] not in replaced
+        return (origins[item.line], item.sku) not in cancelled_products, origins[item.line] not in cancelled_origins
 
     for item in sorted(as_ordered(placed.bundles, needed), key=priority):
         parts = [replace(part, sku=part.sku or item.sku) for part in component_units(placed.bundles, [(item.line, 1)])]
         recipe = by_sku(parts)
         # A product is useful if it takes any cancelled unit, and possible if the warehouse has its other parts.
         useful = max(math.ceil(free[sku] / each) for sku, each in recipe.items())
-        possible = min((free[sku] + spare[warehouse, sku]) // each for sku, each in recipe.items())
+        possible = min((free[sku] + on_shelf[warehouse, sku]) // each for sku, each in recipe.items())
         count = min(item.quantity, useful, possible)
         used = Counter({sku: each * count for sku, each in recipe.items()})
-        spare.subtract({(warehouse, sku): quantity for sku, quantity in (used - free).items()})
+        on_shelf.subtract({(warehouse, sku): quantity for sku, quantity in (used - free).items()})
         free -= used
         gained += [replace(part, quantity=part.quantity * count) for part in parts if count]
     before, renumbered = editing.pair_by_sku(origins, cancelled, gained)
@@ -216,12 +216,12 @@ def _available(
     demand = [units for units in view.order.to_plan() if units.sku in added]
     available = Quantities()
     for (warehouse, sku), units in allocation.available_units(view, demand, warehouses, context).items():
-        if {(warehouse, sku), (warehouse, "")}.isdisjoint(view.order.excluded):
+        if {(warehouse, sku), (warehouse, "")}.isdisjoint(view.order.excluded):  # "" excludes all SKUs
             available[warehouse, sku] = units
     return available
 
 
-def _shortage(edit: orders.EditRequested, needed: Sequence[Units], available: Quantities) -> tuple[Units, ...]:
+def _out_of_stock(edit: orders.EditRequested, needed: Sequence[Units], available: Quantities) -> tuple[Units, ...]:
     """Return the added units that no warehouse has, and the added bundles whose components no warehouse has together."""
     total = Counter[str]()
     for (_, sku), quantity in available.items():
@@ -243,11 +243,12 @@ def _backorders(
 ) -> tuple[orders.Backorder, ...]:
     """Keep the backorders that are still needed, and let added lines take over the others of their SKU.
 
-    Any other added line of an allocated order gets a position at the first of `sources`, which are (warehouse, SKU).
+    Any other added line of an allocated order gets a backorder of 0 units, which only holds its position in a queue.
+    `sources` are the (warehouse, SKU) pairs of the possible queues, most preferred first.
     """
     limits = by_line(needed)
     backorders: list[orders.Backorder] = []
-    unused = Quantities()
+    unused = Quantities()  # the backordered units that their lines no longer need
     for backorder in order.backorders:
         units = backorder.units
         quantity = min(units.quantity, limits[units.line])

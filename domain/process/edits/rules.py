@@ -25,7 +25,7 @@ def revision(view: OrderView) -> int:
     order = view.order
     edits = len(order.edits) + sum(edit.status != "pending" for edit in order.edits)  # requests and outcomes
     departures = sum(parcel.has_left() for parcel in view.fulfillments.values())
-    return 1 + edits + order.cancellations + order.address + departures
+    return 1 + edits + order.cancellations + order.address + departures  # `address` counts the address changes
 
 
 def as_edited(view: OrderView, edit: EditRequested, at: datetime) -> OrderView:
@@ -49,7 +49,7 @@ def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
     assert edit is not None  # noqa: S101 - the caller checks it
     if not editing.is_possible(view.order, edit, view.handed_over()):
         return "too_late"
-    if edit.lines and unrepeatable_step(view):
+    if edit.lines and unrepeatable_step(view):  # added goods would need a custom step that cannot run again
         return "too_late"
     due = amount_due(view, edit)
     surcharge = view.payment.surcharges.get(edit.number)
@@ -86,9 +86,10 @@ def _still_collectable(view: OrderView) -> int:
     """Return how much the order's own payment may still collect. Before any attempt, that is the original total."""
     payment = view.payment
     if payment.authorized is None:
-        of_edits = {capture_id(view.order_id, number) for number in payment.surcharges}
-        is_untouched = not (payment.external_captures.keys() - of_edits or payment.open or payment.declined)
+        surcharge_captures = {capture_id(view.order_id, number) for number in payment.surcharges}
+        is_untouched = not (payment.external_captures.keys() - surcharge_captures or payment.open or payment.declined)
         return capture_amounts.value_ordered(view, original=True).amount if is_untouched else 0
+    # An authorization that allows one capture ends with it. That does not apply to money `taken` at the checkout.
     is_used_up = payment.one_capture and payment.drawn_on and not payment.taken
     if is_used_up or payment.closed_by_capture or not payment.holds_money():
         return 0

@@ -1,4 +1,8 @@
-"""The steps that take the second payment of an order edit, and that apply or refuse the edit."""
+"""The steps that take the second payment of an order edit, and that apply or refuse the edit.
+
+In the surcharge step, `key.part` is the edit's number. `Policy.paid_before` has the prefixes of the tokens that name a
+payment made at a checkout. A "sync" reads the current state of the order's payments from the gateway.
+"""
 
 from collections.abc import Mapping
 
@@ -37,12 +41,12 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
     # The customer may have paid at the checkout although the edit never used that payment. A sync finds the money.
-    is_unread = surcharge is None and edit.token.startswith(context.policy.paid_before)
-    sync = sync_step.request_sync(view, "an edit did not use its payment", context) if is_unread else ()
+    may_be_paid = surcharge is None and edit.token.startswith(context.policy.paid_before)
+    sync = sync_step.request_sync(view, "an edit did not use its payment", context) if may_be_paid else ()
     if action != "apply":
         code = surcharge.code if surcharge and action == "payment_failed" else ""
         refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
-        return ((stream, (refused,)), *_refund(view, surcharge, context), *sync)
+        return ((stream, (refused,)), *_refund_surcharge(view, surcharge, context), *sync)
     return edit_goods.apply(view, edit, context) + sync
 
 
@@ -80,7 +84,7 @@ def _has_lost_stock(view: OrderView, context: Context) -> bool:
     return bool(subtract_units(edit_goods.preview(view, edit, context).out_of_stock, edit.out_of_stock))
 
 
-def _refund(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
+def _refund_surcharge(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
     """Return the money of a refused edit. During a dispute, that waits until nothing is left to ship."""
     payment = view.payment
     if surcharge is None or surcharge.status != "captured" or payment.has_open_dispute():
@@ -104,7 +108,7 @@ def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResul
             changes = finish_edit(view, context)
             if surcharge is None:
                 return StepResult(changes=changes)
-        changes += _record(view, _start(after(view, changes), key.part, surcharge, context))
+        changes += _record(view, _next_call(after(view, changes), key.part, surcharge, context))
     surcharge = after(view, changes).payment.surcharges[key.part]
     call = surcharge.open_key
     request: outside.Request
@@ -122,7 +126,7 @@ def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResul
     return external_call(changes, request, surcharge.open_since, context)
 
 
-def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
+def _next_call(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
     """Return the event that starts the next call for an edit's payment: its authorization, capture or void."""
     order_id = view.order_id
     now = context.now
@@ -145,7 +149,7 @@ def _start(view: OrderView, number: int, surcharge: Surcharge | None, context: C
 
 
 def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context: Context) -> outside.Answer:
-    """Treat an unfinished checkout as declined once the goods have waited too long or the edit is no longer possible.
+    """Treat an unfinished checkout as declined once the time to pay has passed or the edit is no longer possible.
 
     That is safe because a payment sync records or voids the payment if the customer completes it later.
     """
@@ -173,7 +177,7 @@ def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, c
     event: payments.PaymentEvent
     match surcharge.open, response:
         case "authorize", outside.PaymentAuthorized() | outside.PaymentCaptured():
-            event = _authorized(view, surcharge, response, context)
+            event = _authorization_result(view, surcharge, response, context)
         case "authorize", outside.PaymentDeclined(code=code, hard=hard):
             event = payments.AuthorizationDeclined(key=call, code=code, kind="hard" if hard else "soft", at=now)
         case "capture", outside.PaymentCaptured(reference=reference, amount=amount):
@@ -209,7 +213,7 @@ def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> C
     return sync_step.request_sync(view, "the payment of an edit ended", context)
 
 
-def _authorized(
+def _authorization_result(
     view: OrderView,
     surcharge: Surcharge,
     response: outside.PaymentAuthorized | outside.PaymentCaptured,

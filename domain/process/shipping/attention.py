@@ -10,47 +10,48 @@ from orderwright.domain.process.core.actions import Action, ActionName, Conditio
 from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.attention import collect_actions
-from orderwright.domain.process.shipping import goods_checks
-from orderwright.domain.process.shipping.surplus import cancelled_surplus, reason_not_to_collect, unbilled_surplus
+from orderwright.domain.process.shipping import goods_checks, surplus
 from orderwright.domain.values import Units, common_units, subtract_units
 
 
 def shipped_after_cancel_items(view: OrderView) -> Iterator[Item]:
-    """Yield the parcels whose `SentAnyway` event has schema 1, which does not name the units."""
+    """Yield the cancelled parcels that shipped and are in transit, if an earlier release did not record their units."""
     for number, parcel in view.fulfillments.items():
-        if parcel.sent_anyway and not (parcel.sent or parcel.delivered or parcel.undelivered):
+        left_with_unrecorded_units = parcel.sent_anyway and not parcel.sent
+        if left_with_unrecorded_units and not (parcel.delivered or parcel.undelivered):
             yield Item(
                 kind=Kind.SHIPPED_AFTER_CANCEL,
                 key=f"unbilled-{number}",
                 tag="shipped after cancellation",
                 problem=f"Parcel {number} shipped after cancellation and is not paid",
                 action="Recall the parcel and record the outcome.",
-                actions=(*_record_outcome(view, number), dismiss_action(view, f"unbilled-{number}")),
+                actions=(*_outcome_actions(view, number), dismiss_action(view, f"unbilled-{number}")),
             )
 
 
 def surplus_items(view: OrderView) -> Iterator[Item]:
     """Yield the goods that left unpaid, until they are charged, in a return, lost, or the item is dismissed."""
-    for number, units in unbilled_surplus(view).items():
+    for number, units in surplus.unbilled_surplus(view).items():
         parcel = view.fulfillments[number]
         if parcel.undelivered == "lost":
             continue
         advice = "Take the goods back with a return."
         actions = [Action(ActionName.RETURN_UNBILLED, view.order_id)]
-        if any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments):
+        has_charged_for_absent_units = any(goods_checks.charged_but_lacking(view, other) for other in view.fulfillments)
+        if has_charged_for_absent_units:
             advice += " Do not charge for them before you have resolved the units that did not ship."
-        elif number in cancelled_surplus(view):
+        elif number in surplus.cancelled_surplus(view):  # the customer had ordered the goods, so they can be charged
             collect = (
                 "Record a payment made elsewhere, write the goods off" if view.is_erased else "Charge for the goods"
             )
             advice = f"{collect}, or take them back with a return."
-            actions = [*(way for way in collect_actions(view) if _can_collect_surplus(view, way)), *actions]
+            actions = [action for action in collect_actions(view) if _can_collect_surplus(view, action)] + actions
         key = goods_checks.unbilled_key(view, number)
-        if not subtract_units(units, goods_checks.added_units(parcel)):
+        dismiss = dismiss_action(view, key)
+        may_all_be_added_after_packing = not subtract_units(units, goods_checks.added_units(parcel))
+        if may_all_be_added_after_packing:
             advice += " They were added late, so if the parcel lacked them, dismiss this item instead."
-            actions.append(
-                replace(dismiss_action(view, key), parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS)
-            )
+            actions.append(replace(dismiss, parcel=number, units=units, when=Condition.PARCEL_LACKED_UNITS))
         cause = "after cancellation" if common_units(units, view.order.cancelled) else "twice"
         yield Item(
             kind=Kind.SHIPPED_AFTER_CANCEL,
@@ -58,7 +59,7 @@ def surplus_items(view: OrderView) -> Iterator[Item]:
             tag=f"shipped {cause}",
             problem=f"{format_units(units)} shipped {cause} in parcel {number}, unpaid",
             action=f"{advice} If you counted the order's unpaid SKUs while they were packed, count them again.",
-            actions=(*actions, dismiss_action(view, key), *_surplus_recounts(view)),
+            actions=(*actions, dismiss, *_surplus_recounts(view)),
         )
 
 
@@ -73,25 +74,26 @@ def voided_label_items(view: OrderView) -> Iterator[Item]:
                 action="Find out whether it left with another label, then record whether it arrived.",
                 actions=(
                     Action(ActionName.SHOW_ORDER, view.order_id),
-                    *_record_outcome(view, number),
+                    *_outcome_actions(view, number),
                     dismiss_action(view, f"voided-label-{number}"),
                 ),
             )
 
 
-def _record_outcome(view: OrderView, parcel: int) -> tuple[Action, ...]:
+def _outcome_actions(view: OrderView, parcel: int) -> tuple[Action, ...]:
     names = (ActionName.RECORD_RETURNED, ActionName.RECORD_LOST, ActionName.RECORD_DELIVERED)
     return tuple(Action(name, view.order_id, parcel=parcel) for name in names)
 
 
 def _can_collect_surplus(view: OrderView, action: Action) -> bool:
-    return not reason_not_to_collect(view, charge=action.name is ActionName.CHARGE_AGAIN)
+    is_charge = action.name is ActionName.CHARGE_AGAIN
+    return not (surplus.reason_not_to_charge(view) if is_charge else surplus.reason_not_to_settle(view))
 
 
 def _surplus_recounts(view: OrderView) -> Iterator[Action]:
-    """Yield the counts for all of the order's parcels, because one charge or return resolves all their items."""
+    """Yield stock counts for the surplus of all parcels, because one charge or return resolves all their items."""
     by_warehouse = defaultdict[str, list[Units]](list)
-    for number, units in unbilled_surplus(view).items():
+    for number, units in surplus.unbilled_surplus(view).items():
         parcel = view.fulfillments[number]
         if parcel.created and not parcel.is_untracked():
             by_warehouse[parcel.created.warehouse] += units

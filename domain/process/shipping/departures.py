@@ -8,6 +8,7 @@ and what physically happened takes precedence:
   deducts them separately. `surplus_acceptance.py` then decides whether the customer pays for them.
 - Each change to a packed parcel has opened a "check", which asks staff what the box contains. A report that lists the
   units answers those checks. After a report without units, such as a carrier's scan, the contents stay in doubt.
+  A check "questions" some units. Its cause is `shortage` after a write-off, or else `removal` or `addition`.
 - If the stock may be wrong afterward, a new check asks staff to count it.
 """
 
@@ -29,6 +30,7 @@ from orderwright.domain.process.core.context import (
     on_fulfillment,
     on_order,
     on_stock,
+    on_stocks,
     parcel_stock,
     request_check,
 )
@@ -93,10 +95,7 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 def deduct_allocated(view: OrderView, number: int, context: Context) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
     shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number))
-    changes: Changes = ()
-    for stream in sorted(parcel_stock(view, number)):
-        changes += on_stock(context, stream, shipped)
-    return changes
+    return on_stocks(context, [(stream, shipped) for stream in sorted(parcel_stock(view, number))])
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
@@ -139,7 +138,7 @@ def _renumber_after_edits(
     if not (unplanned and view.order.edited_out):
         return None
     placed = view.placed
-    origins = editing.origins(placed)
+    origins = editing.origins(placed)  # for each line, the line from which swaps derived it
     to_ship = _to_ship_in_other_parcels(view, number)
 
     # The old lines: units in the box that the order does not need under these numbers, because an edit removed them.
@@ -188,6 +187,7 @@ def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by
     """
     parcel = view.fulfillments[number]
     parcel_id = fulfillment_id(view.order_id, number)
+    # Of the `missing` units, the `intact` ones stayed in stock, and the `sent` ones were in an earlier report.
     written_off = subtract_units(parcel.missing, parcel.intact + parcel.sent)
     found = common_units(units, written_off)
     reason = f"written off, but shipped in {decode_id(parcel_id)}"

@@ -1,4 +1,9 @@
-"""Find the open requests to check a parcel or the stock, and explain them to an operator."""
+"""Find the open requests to check a parcel or the stock, and explain them to an operator.
+
+Staff may pack a parcel before an order change or a write-off alters its contents. A "check" then asks a person about
+the "questioned" units. `CheckRequested` describes each cause. `shortage`, `removal` and `addition` concern the contents
+of the box, and the last two are planned "changes". The "packer" is the person who next packs the parcel.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
@@ -68,7 +73,7 @@ def is_packed(view: OrderView, number: int) -> bool:
 
 
 def shipping_notice(view: OrderView, number: int) -> str:
-    """Say what contradicts a shipment that has just been reported."""
+    """Return a warning if a shipment that was just reported differs from the records, or an empty string."""
     parcel = view.fulfillments[number]
     notices = []
     left_behind = subtract_units(added_units(parcel), parcel.shipped_units())
@@ -110,9 +115,9 @@ def is_relevant(view: OrderView, check: Check) -> bool:
 
 
 def _ended_with_order(view: OrderView, request: CheckRequested) -> bool:
-    """Return whether the whole order was cancelled after the change. A scan of any label then reveals a shipment."""
+    """Return whether a change needs no check, because the whole order was cancelled and the stock is not in doubt."""
     has_shipped = any(parcel.warehouse() and parcel.has_left() for parcel in view.fulfillments.values())
-    is_cancelled = not (has_shipped or view.has_unshipped_goods())
+    is_cancelled = not (has_shipped or view.has_unshipped_goods())  # a label's scan would still reveal a shipment
     return is_cancelled and view.order.is_stock_checked and request.cause in CHANGE_CAUSES
 
 
@@ -176,9 +181,9 @@ def charged_but_lacking(view: OrderView, number: int) -> tuple[Units, ...]:
     check does not compensate the customer, so its units still count.
     """
     parcel = view.fulfillments[number]
-    if not parcel.confirmed:
+    if not parcel.confirmed:  # no report has answered a check
         return ()
-    omitted = total_units(parcel.checks[parcel.confirmed :], "addition")
+    omitted = total_units(parcel.checks[parcel.confirmed :], "addition")  # the checks since the report
     return _claimable(view, number, omitted)
 
 
@@ -191,7 +196,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
     dismiss = Action(ActionName.DISMISS, view.order_id, item=check.key)
     report = Action(ActionName.REPORT_SHIPPED, view.order_id, parcel=number)
     report_if_left = replace(report, when=Condition.PARCEL_LEFT)
-    counts = _correct_stock(ActionName.COUNT_STOCK, warehouse, check.request.units)
+    counts = _stock_actions(ActionName.COUNT_STOCK, warehouse, check.request.units)
     match check.request.cause:
         case "shortage" | "removal" if parcel.has_left():
             return (
@@ -200,7 +205,9 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
                 (report, dismiss),
             )
         case "shortage":
-            return _shortage(number, units, parcel), _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
+            told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
+            problem = f"A write-off took {units} from parcel {number}, which may already be packed{told}"
+            return problem, _SHORTAGE_ACTION, (dismiss, report_if_left, *counts)
         case "removal":
             problem = f"Parcel {number} may already be packed with {units}, which must no longer ship in it"
             return problem, _REMOVAL_ACTION, (dismiss, report_if_left, *counts)
@@ -221,6 +228,7 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             problem = f"A write-off took {units} from this order, which now waits for stock"
             return problem, "Tell the customer about the delay, then dismiss this item.", (dismiss,)
         case "count" if any(asked.cause == "removal" and asked.at == check.request.at for asked in parcel.checks):
+            # `open_requests` has turned an answered removal into this check, and kept its time.
             problem = f"A count at {warehouse} may have missed {units} before that was taken out of parcel {number}"
             return problem, "If the stock is too low, count it again. Then dismiss this item.", (dismiss, *counts)
         case "count":
@@ -233,16 +241,16 @@ def explain(view: OrderView, check: Check) -> tuple[str, str, tuple[Action, ...]
             problem = (
                 f"{units} left in parcel {number}, but had no unallocated stock at {warehouse} to be deducted from"
             )
-            write_offs = _correct_stock(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
+            write_offs = _stock_actions(ActionName.WRITE_OFF_STOCK, warehouse, check.request.units)
             return problem, _UNDEDUCTED_ACTION, (dismiss, *write_offs, *counts)
 
 
 def recounts(warehouse: str, units: Sequence[Units]) -> list[Action]:
-    """Return the counts that precede an item's other actions, and do not resolve it."""
-    return [replace(action, then_dismiss=False) for action in _correct_stock(ActionName.COUNT_STOCK, warehouse, units)]
+    """Return one action per SKU that counts its stock, but leaves the needs-attention item open."""
+    return [replace(action, then_dismiss=False) for action in _stock_actions(ActionName.COUNT_STOCK, warehouse, units)]
 
 
-def _correct_stock(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:
+def _stock_actions(name: ActionName, warehouse: str, units: Sequence[Units]) -> list[Action]:
     """Return one action per SKU. All of them apply, each if its SKU's stock is wrong."""
     action = Action(name, warehouse=warehouse, when=Condition.STOCK_IS_WRONG, then_dismiss=True)
     return [replace(action, sku=sku, quantity=quantity) for sku, quantity in by_sku(units).items()]
@@ -324,11 +332,6 @@ _UNDEDUCTED_ACTION = (
 )
 
 
-def _shortage(number: int, units: str, parcel: Fulfillment) -> str:
-    told = ". The customer was told that it is ready for pickup" if parcel.ready_for_pickup else ""
-    return f"A write-off took {units} from parcel {number}, which may already be packed{told}"
-
-
 def removal_times(view: OrderView) -> dict[str, datetime]:
     """Return the stock streams whose bookings `missed_by_counts` needs, each with the time of its first removal."""
     times: dict[str, datetime] = {}
@@ -348,7 +351,7 @@ def missed_by_counts(view: OrderView, number: int, bookings: Sequence[tuple[str,
 
 
 def _removals(view: OrderView, number: int) -> list[tuple[str, Units, datetime]]:
-    """Return the removed units that a count cannot know to be in the box, each with its stock stream and time."""
+    """Return (stock stream, units, time) for the removed units that may be in a box that is not recorded as packed."""
     parcel = view.fulfillments[number]
     removals = []
     for _, request in open_requests(view, number):

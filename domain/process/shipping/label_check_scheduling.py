@@ -1,7 +1,8 @@
 """Decide when to ask the carrier whether the label of an unshipped parcel was scanned or voided.
 
-Each label check runs as a job of the tracking step. If a check fails and goes to the dead-letter queue, the order
-continues without that check.
+Only "voidable" labels are checked: those that staff can void at the shipping provider. Each check is a job of the
+tracking step (`deliver`), and the job's ordinal says which check it is. If a check fails and goes to the dead-letter
+queue, the order continues without that check.
 """
 
 from orderwright.domain.process.core.jobs import Step
@@ -17,7 +18,7 @@ def poll_ordinals(view: OrderView, number: int) -> list[int]:
     with a warehouse service, which confirms that the parcel has not left.
     """
     parcel = view.fulfillments[number]
-    if parcel.handed_over or parcel.sent_anyway:
+    if parcel.has_left():
         return []
     by_staff = parcel.created is not None and parcel.created.sender == "person"
     ordinals = []
@@ -33,7 +34,6 @@ def final_check_ordinal(view: OrderView, number: int) -> int | None:
     """Return the ordinal of the check that must finish before the parcel is cancelled or gets a new label, if any.
 
     The same check precedes the new allocation of units that a write-off took from a parcel that may be packed.
-
     The ordinal changes with every order event, so the result of the check is newer than the requested change.
     """
     parcel = view.fulfillments[number]
@@ -46,7 +46,7 @@ def final_check_ordinal(view: OrderView, number: int) -> int | None:
 
 
 def awaits_reallocation(view: OrderView, number: int) -> bool:
-    """Return whether a write-off took units from the packed parcel, and the order has not been planned since."""
+    """Return whether a write-off took units from a parcel that may be packed, and a stock allocation is due."""
     checks = view.fulfillments[number].checks
     return view.order.planned_at is None and any(check.cause == "shortage" for check in checks)
 

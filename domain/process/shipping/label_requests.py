@@ -84,6 +84,7 @@ def shipped_parcel_details(view: OrderView) -> tuple[ParcelDetails, ...]:
 
 
 def _inherited_details(view: OrderView) -> tuple[ParcelDetails, ...]:
+    """Return what staff entered for the parcels of the orders that this one replaces, if it is a replacement."""
     return view.returns.link.parcel_details if view.returns.link else ()
 
 

@@ -1,4 +1,7 @@
-"""The steps that call the carrier: buy a label, hand over the parcel, and request a refund for an unused label."""
+"""The steps that call the carrier: buy a label, hand over the parcel, and request a refund for an unused label.
+
+`begin_*` builds a step's request, and `conclude_*` records the response. `key.part` is the parcel's number.
+"""
 
 from datetime import datetime
 
@@ -33,11 +36,10 @@ def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
     parcel = view.fulfillments[key.part]
     address = parcel.address if parcel.open else view.order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
-    parcel_id = fulfillment_id(key.order_id, key.part)
     request = label_request(
         view,
         key=idempotency_key(changes, parcel.open_key),
-        parcel_id=parcel_id,
+        parcel_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.warehouse(),
         address=address,
         units=parcel.units,
@@ -64,8 +66,8 @@ def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, conte
             return StepResult(changes=on_fulfillment(view, key.part, bought))
         case outside.Refused(code=code):
             rejected = fulfillments.RecordLabelRefused(code=code, at=context.now)
-            explained = code.startswith((outside.MISSING_DATA, outside.LABEL_UNAVAILABLE))
-            reason = HoldReason.SHIPPING_LABEL if explained else HoldReason.INCORRECT_ADDRESS
+            has_other_cause = code.startswith((outside.MISSING_DATA, outside.LABEL_UNAVAILABLE))
+            reason = HoldReason.SHIPPING_LABEL if has_other_cause else HoldReason.INCORRECT_ADDRESS
             hold = PlaceHold(reason=reason, note=f"label refused ({code})", by="carrier", at=context.now)
             return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
@@ -75,7 +77,7 @@ def conclude_label(view: OrderView, key: JobKey, response: outside.Answer, conte
 def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Give the parcel to the carrier. A new request waits until the authorization can pay for the parcel."""
     parcel = view.fulfillments[key.part]
-    deferral = None if parcel.open else defer_until_payable(view, context)
+    deferral = None if parcel.open else defer_until_payable(view, context)  # `open`: this repeats a pending call
     if deferral is not None:
         return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
@@ -105,9 +107,8 @@ def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepRe
     refund = fulfillments.StartLabelRefund(at=context.now, address=view.order.address)
     changes = on_fulfillment(view, key.part, refund)
     parcel = view.fulfillments[key.part]
-    request = outside.RefundLabel(
-        key=idempotency_key(changes, parcel.open_key), tracking=parcel.spare or parcel.tracking or ""
-    )
+    unused_label = parcel.spare or parcel.tracking or ""
+    request = outside.RefundLabel(key=idempotency_key(changes, parcel.open_key), tracking=unused_label)
     return external_call(changes, request, _pending_since(view, key), context)
 
 

@@ -1,9 +1,9 @@
-"""The steps that send a pick request to a warehouse, poll the request's status, and cancel the request.
+"""The steps that ask a warehouse to ship a parcel (`pick`), poll that request (`ship`), and cancel it (`stand_down`).
 
-A pick request asks the warehouse to pick and ship one parcel.
+`begin_*` builds a step's request, and `conclude_*` records the response. `key.part` is the parcel's number.
 
-If the shop's own staff pick the parcel, these steps call no external service. Staff then report shipments and missing
-units manually.
+`parcel.pick` is the warehouse service's reference for the request. If the shop's own staff pick the parcel, it is empty
+and these steps call no external service. Staff then report shipments and missing units manually.
 """
 
 from collections.abc import Sequence
@@ -64,7 +64,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
     is_picked_by_staff = parcel.created and parcel.created.sender in {"person", "customer"}
     if is_picked_by_staff:
         listed = fulfillments.RecordPick(at=context.now)
-        return StepResult(changes=on_fulfillment(view, key.part, start, listed, *_still_ready(view, parcel, context)))
+        return StepResult(changes=on_fulfillment(view, key.part, start, listed, *_keep_ready(view, parcel, context)))
 
     changes = on_fulfillment(view, key.part, start)
     is_retry = not changes
@@ -87,7 +87,7 @@ def begin_pick(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def _due_time(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> datetime:
-    """Keep the due time of the parcel's last pick, or of a parcel that an edit replaced with this one.
+    """Return the shipping deadline. Keep that of the parcel's last pick, or of a parcel that an edit replaced.
 
     The period restarts if nobody could ship for a whole period, for example during a backorder, or if a pickup was ready.
     """
@@ -97,13 +97,13 @@ def _due_time(view: OrderView, parcel: fulfillments.Fulfillment, context: Contex
     due = context.now + period
     for other in view.fulfillments.values():
         is_replaced = has_added_line and other.stood_down and common_units(other.removed, view.order.edited_out)
-        is_recent = other.withdrawn_at and context.now - other.withdrawn_at < period
-        if (other is parcel or is_replaced) and is_recent and other.due and not other.last_ready:
+        was_recently_picking = other.withdrawn_at and context.now - other.withdrawn_at < period
+        if (other is parcel or is_replaced) and was_recently_picking and other.due and not other.last_ready:
             due = min(due, other.due)
     return due
 
 
-def _still_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> list[fulfillments.ReportReady]:
+def _keep_ready(view: OrderView, parcel: fulfillments.Fulfillment, context: Context) -> list[fulfillments.ReportReady]:
     """Return the command that keeps a pickup ready if only an edit stopped it, and its contents are the same."""
     ready = parcel.last_ready
     if ready is None or parcel.units != parcel.ready_units:
@@ -204,9 +204,8 @@ def begin_stand_down(view: OrderView, key: JobKey, context: Context) -> StepResu
     if not parcel.pick:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordStandDown(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
-    request = outside.StandDownPick(
-        key=idempotency_key(changes, parcel.open_key), reference=parcel.pick, service_name=parcel.service_name()
-    )
+    call_key = idempotency_key(changes, parcel.open_key)
+    request = outside.StandDownPick(key=call_key, reference=parcel.pick, service_name=parcel.service_name())
     return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
@@ -275,7 +274,6 @@ def units_in(parcel: Sequence[Units], requested: Sequence[Units]) -> tuple[Units
     for units in requested:
         if units.line not in contents or units.quantity > contents[units.line].quantity:
             quantity = contents[units.line].quantity if units.line in contents else 0
-            raise CommandRefused(
-                f"the parcel contains {quantity} unit(s) of line {units.line}, not {units.quantity}", field="line"
-            )
+            problem = f"the parcel contains {quantity} unit(s) of line {units.line}, not {units.quantity}"
+            raise CommandRefused(problem, field="line")
     return tuple([Units(line=item.line, sku=contents[item.line].sku, quantity=item.quantity) for item in requested])

@@ -2,6 +2,7 @@
 
 A surplus unit is in one of three states. If the order still has to ship such a unit, a worker accepts the surplus in
 its place. If the unit was cancelled, an operator can charge for it. Otherwise it has shipped twice.
+`parcel.sent` lists all units that left in this way, including those that were accepted or returned since.
 """
 
 from collections.abc import Mapping, Sequence
@@ -57,29 +58,30 @@ def unbilled_surplus(view: OrderView) -> UnitsByParcel:
 
 
 def cancelled_surplus(view: OrderView) -> UnitsByParcel:
-    """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it.
-
-    The cancelled units of a replacement order stay cancelled once they are compensated.
-    """
-    compensated = units_without_skus(view.returns.claimed(None))
+    """Return the surplus for which an operator can charge, because the customer ordered and then cancelled it."""
+    compensated = units_without_skus(view.returns.claimed(parcel=None))  # cancelled replacement units in a claim
     chargeable = subtract_units(view.order.cancelled, compensated)
     not_owed = _without(_with_customer(view), owed_surplus(view))
     return _take(not_owed, chargeable)
 
 
-def reason_not_to_collect(view: OrderView, *, charge: bool) -> str:
-    """Return why the cancelled surplus cannot be charged (or, without `charge`, settled), or an empty string."""
-    if charge:
-        is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
-        is_amount_unknown = view.payment.external_captures or view.process.settled or is_credit_refunded
-        return _UNKNOWN_AMOUNT if is_amount_unknown else ""
-    shipped: list[Units] = []
-    for parcel in view.fulfillments.values():
-        if parcel.handed_over:
-            shipped += parcel.units
+def reason_not_to_charge(view: OrderView) -> str:
+    """Return why the gateway cannot charge for the cancelled surplus, or an empty string."""
+    is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
+    repaid_debts = view.process.settled  # what operators have paid the customer outside Orderwright
+    is_amount_unknown = view.payment.external_captures or repaid_debts or is_credit_refunded
+    return _UNKNOWN_AMOUNT if is_amount_unknown else ""
+
+
+def reason_not_to_settle(view: OrderView) -> str:
+    """Return why the cancelled surplus cannot be written off or recorded as paid elsewhere, or an empty string.
+
+    Accepted surplus uses up advance payments. Only a charge requests a new authorization for the unshipped goods.
+    """
+    shipped = [units for parcel in view.fulfillments.values() if parcel.handed_over for units in parcel.units]
     placed = view.order.placed
-    is_paid_elsewhere = placed is not None and placed.settled_elsewhere() > gross_value(placed, by_line(shipped))
-    is_prepaid = unused_credit(view) or is_paid_elsewhere
+    is_prepaid_elsewhere = placed is not None and placed.settled_elsewhere() > gross_value(placed, by_line(shipped))
+    is_prepaid = unused_credit(view) or is_prepaid_elsewhere
     return _PREPAID if is_prepaid and view.has_unshipped_goods() else ""
 
 

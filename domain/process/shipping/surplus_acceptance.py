@@ -15,7 +15,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
 from orderwright.domain.process.payments.unpaid_parcels import repaid_advance
-from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus, reason_not_to_collect
+from orderwright.domain.process.shipping import surplus
 from orderwright.domain.process.stock.allocation import end_plans
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Units
@@ -23,7 +23,7 @@ from orderwright.domain.values import Units
 
 def accept_owed(view: OrderView, context: Context) -> Changes:
     """Accept one parcel's surplus in place of unshipped units. The order must have no pending external calls."""
-    source, units = next(iter(owed_surplus(view).items()))
+    source, units = next(iter(surplus.owed_surplus(view).items()))
     _, changes = accept_units(view, source, units, context, was_cancelled=False)
     return changes + _renew_authorization(after(view, changes), context)
 
@@ -31,13 +31,14 @@ def accept_owed(view: OrderView, context: Context) -> Changes:
 def accept_cancelled(
     view: OrderView, how: payments.Settlement | None, context: Context, *, by: str, note: Note
 ) -> Changes:
-    """Accept the cancelled surplus, and charge for it unless `how` settles it. Raises `CommandRefused`."""
+    """Accept the cancelled surplus as paid elsewhere or written off (`how`), or charge it. Raises `CommandRefused`."""
     if view.payment.open or any(parcel.open for parcel in view.fulfillments.values()):
         raise CommandRefused("the order is waiting for the response to an earlier request; try again later")
-    if reason := reason_not_to_collect(view, charge=how is None):
+    reason = surplus.reason_not_to_charge(view) if how is None else surplus.reason_not_to_settle(view)
+    if reason:
         raise CommandRefused(reason)
     changes: Changes = ()
-    for source, units in cancelled_surplus(view).items():
+    for source, units in surplus.cancelled_surplus(view).items():
         before = after(view, changes)
         number, accepted = accept_units(before, source, units, context, was_cancelled=True)
         changes += accepted
@@ -89,7 +90,7 @@ def accept_units(
     if parcel.delivered or parcel.is_pickup():
         commands.append(fulfillments.RecordDelivered(at=parcel.delivered_at or report.at))
     changes = extension + on_fulfillment(view, number, *commands)
-    if not was_cancelled:  # cancelled units have no other parcel or backorder
+    if not was_cancelled:  # take the units that these replace out of their parcels and backorders
         changes += end_plans(view, extension, context)
     return number, changes
 
@@ -99,7 +100,7 @@ def _renew_authorization(view: OrderView, context: Context) -> Changes:
     payment = view.payment
     usable = 0 if payment.closed_by_capture else payment.remainder()
     is_covered = outstanding_value(view).amount <= usable
-    is_renewal_due = payment.lapsed and not view.order.closed  # an open order renews a lapsed one anyway
+    is_renewal_due = payment.lapsed and not view.order.closed  # an open order replaces an expiring one anyway
     if is_covered or is_renewal_due:
         return ()
     return on_payment(view, payments.AskAgain(at=context.now, always=True))

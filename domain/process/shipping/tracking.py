@@ -1,7 +1,7 @@
-"""The tracking step: ask the carrier for the status of a parcel.
+"""The tracking step (`deliver`): ask the carrier for the status of the parcel whose number is `key.part`.
 
 For a shipped parcel, the step tracks the delivery. For a parcel that is not yet recorded as shipped, the step checks
-whether the label was scanned or voided.
+whether the label was scanned or voided; `key.ordinal` identifies such a "label check".
 """
 
 from collections.abc import Sequence
@@ -34,7 +34,7 @@ TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedel
 
 
 def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Request the tracking status. An untracked parcel is assumed to be delivered after `Policy.unheard_of`."""
+    """Request the status. If the carrier cannot track the parcel, assume delivery after the time `unheard_of`."""
     if is_label_check(key.ordinal):
         return StepResult(request=outside.TrackParcel(tracking=_checked_label(view, key).tracking))
     parcel = view.fulfillments[key.part]
@@ -57,7 +57,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
     if is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
     parcel = view.fulfillments[key.part]
-    if _may_have_left_with_old_label(parcel, response, context):  # assume its delivery, as for an untracked parcel
+    if _may_have_left_with_old_label(parcel, response, context):  # the carrier cannot track it, so assume delivery
         return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=context.now)))
     left_at = parcel.left_at or response.at
     at = max(response.at, left_at)  # no outcome precedes the hand-over
@@ -70,7 +70,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
             return StepResult(again_after=response.poll_after or tracking_interval(in_transit))
         case "delivered":
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordDelivered(at=at)))
-        case fate:
+        case fate:  # lost or returned
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
 
 
@@ -119,8 +119,8 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
         hold = PlaceHold(reason=HoldReason.SHIPPING_LABEL, note="label voided at the provider", by="carrier", at=now)
         voided = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=now))
         changes = with_hold(view, voided, hold)
-    expired = parcel.cancelled_at is not None and now >= parcel.cancelled_at + CANCELLED_LABEL_POLL_PERIOD
-    if is_final_label_check(key.ordinal) or expired:
+    is_polling_over = parcel.cancelled_at is not None and now >= parcel.cancelled_at + CANCELLED_LABEL_POLL_PERIOD
+    if is_final_label_check(key.ordinal) or is_polling_over:
         done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not scanned", at=now)
         return StepResult(changes=(*changes, (process_stream(key.order_id), (done,))))
     return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])

@@ -4,6 +4,8 @@ Digital products need no stock, so the step marks them as delivered immediately.
 
 Backordered units wait in one queue per SKU. An order's "place" is the time that determines its position there. Its
 "claim" is its entry: the units that it lacks, those in stock that it reserves, and the warehouses that it can use.
+A warehouse is "tracked" if Orderwright counts its stock. An untracked one, such as a dropshipper, supplies any quantity
+of its configured SKUs, and has no queues.
 """
 
 from collections import Counter
@@ -82,8 +84,8 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
         return _hold_for_lack_of_warehouse(view, context)
 
     claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
-    has_progress = plan.parcels or plan.missing or digital
-    if order.plans and not has_progress and plan.backorders == order.backorders:
+    has_progress = plan.parcels or plan.missing or digital  # `missing` units are cancelled instead of backordered
+    if order.plans and not has_progress and plan.backorders == order.backorders:  # the same result as last time
         result = _wait_for_stock(view, _update_queues(view, claims, context), context)
         return replace(result, wakes=_orders_behind_bundles(view, claims, context))
 
@@ -100,7 +102,7 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     )
     changes = joined + on_order(after(view, joined), command)
     for assignment in assignments:
-        changes += create_parcel(view, assignment, _setup(assignment.warehouse, pickup, context), context)
+        changes += create_parcel(view, assignment, _parcel_setup(assignment.warehouse, pickup, context), context)
     changes += _update_queues(view, claims, context)
     # If the units only joined existing parcels, the same job continues for the remaining backorders.
     again_after = context.policy.backorder_recheck if joined else None
@@ -130,27 +132,27 @@ def _orders_behind_bundles(
 
 
 def _complete_waiting_parcels(
-    view: OrderView, parts: Sequence[tuple[str, tuple[Units, ...]]], context: Context
+    view: OrderView, planned: Sequence[tuple[str, tuple[Units, ...]]], context: Context
 ) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
     """Put missing units back into their parcels, and let units that an edit added join one.
 
-    `parts` are the planned units by warehouse. Return the changes, and the parts that still need a new parcel.
+    `planned` has (warehouse, units) pairs. Return the changes, and the pairs that still need a new parcel.
     """
     order = view.order
-    if not (order.delays_parcels or order.edits):
-        return (), parts
+    if not (order.delays_parcels or order.edits):  # only a `ship-complete` order delays parcels for missing units
+        return (), planned
     changes: Changes = ()
-    remaining = dict(parts)
+    remaining = dict(planned)
     added_lines = {line.number for line in view.placed.lines if line.edit}
     for number, warehouse in _changeable_parcels(view, context).items():
         parcel = view.fulfillments[number]
-        part = remaining.get(warehouse, ())
-        restored = common_units(part, parcel.missing) if order.delays_parcels else ()
-        new = tuple([item for item in subtract_units(part, restored) if item.line in added_lines])
+        unplaced = remaining.get(warehouse, ())
+        restored = common_units(unplaced, parcel.missing) if order.delays_parcels else ()
+        new = tuple([item for item in subtract_units(unplaced, restored) if item.line in added_lines])
         units = add_units(restored, new)
         if not units:
             continue
-        remaining[warehouse] = subtract_units(part, units)
+        remaining[warehouse] = subtract_units(unplaced, units)
         parcel_id = fulfillment_id(view.order_id, number)
         added = orders.Assignment(fulfillment_id=parcel_id, warehouse=warehouse, units=units)
         extend = orders.ExtendAssignment(added=added, was_cancelled=False, handed_over=frozenset(), at=context.now)
@@ -177,18 +179,18 @@ def add_to_parcel(view: OrderView, number: int, units: tuple[Units, ...], contex
 
 
 def _changeable_parcels(view: OrderView, context: Context) -> dict[int, str]:
-    """Return the warehouse of each parcel that is waiting and has no call in progress, by number."""
+    """Return, by number, the warehouse of each unshipped parcel that is not being picked and has no pending call."""
     warehouses = {}
     for number, parcel in view.fulfillments.items():
         if parcel.created is None or parcel.stood_down or parcel.open or parcel.past_pivot():
             continue
-        if parcel.is_untracked() == context.policy.setup_of(parcel.created.warehouse).untracked:  # same setting as then
+        if parcel.is_untracked() == context.policy.setup_of(parcel.warehouse()).untracked:  # the setting is unchanged
             warehouses[number] = parcel.created.warehouse
     return warehouses
 
 
 def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
-    """Outdate the measurements and the label of a parcel whose contents change. Only a `followed` label counts."""
+    """Outdate the measurements of a parcel whose contents change, and its label if Orderwright bought it."""
     parcel = view.fulfillments[number]
     is_measured = parcel.details and (parcel.details.weight_g or parcel.details.size_cm)
     has_current_label = parcel.tracking and parcel.followed and not parcel.outdated
@@ -198,13 +200,13 @@ def _outdate_label(view: OrderView, number: int, context: Context) -> Changes:
 
 
 def _pickup_sender(placed: orders.OrderPlaced, context: Context) -> fulfillments.Sender | None:
-    """Return who prepares a pickup. The default warehouse service gets those that have an address and name no store."""
+    """Return who prepares a store pickup: staff (`customer`) or the default warehouse service (`service_pickup`)."""
     if placed.service is not orders.Service.PICK_UP:
         return None
     setups = [context.policy.setup_of(warehouse.id) for warehouse in context.warehouses]
     has_service = context.policy.sender == "service" and any(not setup.own_service for setup in setups)
-    by_service = has_service and not placed.pickup_at and placed.country != NO_ADDRESS.country
-    return "service_pickup" if by_service else "customer"
+    has_address_but_no_store = placed.country != NO_ADDRESS.country and not placed.pickup_at
+    return "service_pickup" if has_service and has_address_but_no_store else "customer"
 
 
 def candidate_warehouses(view: OrderView, demand: Sequence[Units], context: Context) -> list[Warehouse]:
@@ -274,7 +276,7 @@ def _places(view: OrderView, context: Context) -> dict[str, datetime]:
         since = context.stock[stream].claim_of(view.order_id).since if stream in context.stock else None
         if since:
             places.setdefault(item.units.sku, since)
-    first_edits: dict[str, int] = {}
+    first_edits: dict[str, int] = {}  # by SKU, the number of the edit that first added it, or 0 if it was submitted
     for line in view.placed.lines:
         first_edits[line.sku] = min(line.edit, first_edits.get(line.sku, line.edit))
     for sku, edit in first_edits.items():
@@ -302,7 +304,7 @@ def _route(
     return None if plan.backorders and not home else plan
 
 
-def _setup(warehouse: str, pickup: fulfillments.Sender | None, context: Context) -> WarehouseSetup:
+def _parcel_setup(warehouse: str, pickup: fulfillments.Sender | None, context: Context) -> WarehouseSetup:
     if not warehouse:
         return WarehouseSetup()  # digital goods
     setup = context.policy.setup_of(warehouse)
@@ -425,7 +427,7 @@ def update_backorders(
     places = _places(view, context)
     last_place = _last_place(backorders, context)
     claims = {}
-    for stream, missing in _by_stream(backorders).items():
+    for stream, missing in _quantities_by_stream(backorders).items():
         _, sku = warehouse_and_sku(stream)
         stock = context.stock[stream]
         still_needed = min(stock.backorders.get(view.order_id, 0), needed.get(sku, 0))
@@ -445,7 +447,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
     order = view.order
     if not order.backorders or order.is_ending():
         return ()
-    is_stopped = _is_stopped(view)
+    is_stopped = _is_stopped(view)  # by a hold, or by a custom step that waits or has failed
     has_new_demand = order.unplanned() and order.to_plan() != before.order.to_plan()
     if is_stopped == _is_stopped(before) and not has_new_demand:
         return ()
@@ -453,7 +455,7 @@ def update_reservations(before: OrderView, view: OrderView, context: Context) ->
     bundles = _waiting_bundles(view.placed, order.backorders)
     places = _places(view, context)
     claims = []
-    for stream, missing in _by_stream(order.backorders).items():
+    for stream, missing in _quantities_by_stream(order.backorders).items():
         warehouse, sku = warehouse_and_sku(stream)
         if stream not in context.stock or context.policy.setup_of(warehouse).untracked:
             continue
@@ -478,7 +480,7 @@ def _is_stopped(view: OrderView) -> bool:
 def _claims(
     view: OrderView, backorders: Sequence[orders.Backorder], warehouses: Sequence[Warehouse], context: Context
 ) -> dict[str, stocks.Backorder]:
-    """Return what a new plan reserves, by stream. A `ship-complete` order also reserves its units that are in stock."""
+    """Return a new plan's queue entries, by stream. A `ship-complete` order also reserves its units in stock."""
     placed = view.placed
     usable = sorted(_tracked(warehouses, context))
     only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
@@ -488,7 +490,7 @@ def _claims(
     dropshipped = {sku for item in warehouses if item.id not in usable for sku in context.policy.setup_of(item.id).skus}
     needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
     claims = {}
-    for stream, missing in _by_stream(backorders).items():
+    for stream, missing in _quantities_by_stream(backorders).items():
         sku = warehouse_and_sku(stream)[1]
         needs_no_stock = sku in dropshipped and sku not in bundles  # the supplier may lack a bundle's other parts
         quantity = missing if needs_no_stock else needed.get(sku, missing)
@@ -521,7 +523,7 @@ def _last_place(backorders: Sequence[orders.Backorder], context: Context) -> dat
     return max(places, default=context.now)
 
 
-def _by_stream(backorders: Sequence[orders.Backorder]) -> Counter[str]:
+def _quantities_by_stream(backorders: Sequence[orders.Backorder]) -> Counter[str]:
     quantities = Counter[str]()
     for backorder in backorders:
         quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity

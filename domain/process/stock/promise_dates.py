@@ -81,7 +81,7 @@ class Promise(Struct, frozen=True, kw_only=True):
 
 
 def awaited_skus(order: Order) -> set[str]:
-    """Return the SKUs that `promise` needs. There are none if the order takes no stock when it arrives."""
+    """Return the backordered SKUs that `promise` needs, or none during a hold or a pending cancellation."""
     if not order.waits() or order.holds or order.cancelling:
         return set()
     return {backorder.units.sku for backorder in order.backorders}
@@ -94,10 +94,10 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
     skus = awaited_skus(order)
     if not (placed and order.short_since and skus):
         return Promise()
-    if any(sku in skus or not sku for _, sku in order.excluded):
+    if any(sku in skus or not sku for _, sku in order.excluded):  # an empty SKU excludes the whole warehouse
         return Promise()  # a delivery to a warehouse that refused the order would put it on hold
     home = order.backorders[0].warehouse  # the warehouse at which the order waits
-    current = _current(supplies, skus, rules, now)
+    current = _usable_supplies(supplies, skus, rules, now)
     backordered = by_sku([backorder.units for backorder in order.backorders])
     demands = {}
     for sku in skus:
@@ -122,7 +122,7 @@ def promise(view: OrderView, supplies: Supplies, rules: PromiseRules, now: datet
 
 def next_available(needed: Mapping[str, int], supplies: Supplies, rules: PromiseRules, now: datetime) -> date | None:
     """Return when a delivery first leaves these units, by SKU, for a new order. One warehouse must have them all."""
-    current = _current(supplies, needed, rules, now)
+    current = _usable_supplies(supplies, needed, rules, now)
     demands = [
         _Demand(current[sku], {warehouse: supply.queued for warehouse, supply in current[sku].items()}, units)
         for sku, units in needed.items()
@@ -180,7 +180,7 @@ def _warehouses(demands: Iterable[_Demand]) -> set[str]:
     return {warehouse for demand in demands for warehouse in demand.supplies}
 
 
-def _current(supplies: Supplies, skus: Iterable[str], rules: PromiseRules, now: datetime) -> Supplies:
+def _usable_supplies(supplies: Supplies, skus: Iterable[str], rules: PromiseRules, now: datetime) -> Supplies:
     """Leave out overdue deliveries, and warehouses whose stock is not tracked."""
     today = now.astimezone(rules.zone).date()
     current: dict[str, dict[str, Supply]] = {sku: {} for sku in skus}
@@ -207,7 +207,7 @@ def _days_by_line(
             sources = _warehouses(together)
         return _first_day(together, sources, reserves_at=home if is_complete or has_bundle else None)
 
-    bundle_of = {line.number: line.bundle for line in placed.lines}
+    bundle_of = {line.number: line.bundle for line in placed.lines}  # the bundle's line number, or 0 outside a bundle
     skus_by_line = defaultdict[int, set[str]](set)
     for backorder in order.backorders:
         units = backorder.units
@@ -225,7 +225,7 @@ def _days_by_line(
 def _first_day(demands: Sequence[_Demand], sources: Collection[str | None], reserves_at: str | None = None) -> date:
     """Return the first day on which one source meets all demands.
 
-    `reserves_at` is the home of an order that takes no units until it can take them all.
+    `reserves_at` is the warehouse at which the order waits, if it takes no units until it can take them all.
     """
     days = {arrival.day for demand in demands for supply in demand.supplies.values() for arrival in supply.arrivals}
     for day, source in product((_ON_HAND, *sorted(days)), sources):

@@ -5,6 +5,7 @@ is never taken from a parcel while a call to the carrier is in progress or a war
 
 Staff may pack a parcel long before they report it, and a count of the shelves misses those units. A write-off that
 affects such a parcel therefore asks a person to check, and the worker asks the carrier before it allocates again.
+The `quantity` of a `loss` is negative. `progress` and `removed` are keyed by fulfillment ID.
 """
 
 from collections.abc import Mapping
@@ -23,7 +24,7 @@ from orderwright.domain.values import Units, add_units, take_sku
 
 
 class Progress(IntEnum):
-    """How far an unshipped parcel has come. A `LOCKED` parcel cannot be changed now."""
+    """How far a parcel has come. `LOCKED` means a pending call, a warehouse service's pick or a shipment."""
 
     PLANNED = 0
     LABELLED = 1
