@@ -231,18 +231,18 @@ class ChangePaymentToken(OrderCommand):
         return {"token": parse_token(self.token)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
+        is_unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
         token = stored_token(self.token, view, context)
         changes = on_order(
-            view, orders.ChangePaymentToken(token=token, by=context.actor, at=context.now, unpaid=unpaid)
+            view, orders.ChangePaymentToken(token=token, by=context.actor, at=context.now, unpaid=is_unpaid)
         )
         view = Transition.of(view, changes).after
-        if changes and unpaid and view.payment.open is None:
+        if changes and is_unpaid and view.payment.open is None:  # no gateway call is pending
             changes += unpaid_parcels.reauthorize(view, by=context.actor, note="", now=context.now)
         return changes
 
     def effect(self, change: Transition) -> Effect:
-        return Effect() if change.before.payment.open else _charge_again(change.before)
+        return Effect() if change.before.payment.open else _reauthorization_effect(change.before)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
         return earlier.after.order.payment_token == stored_token(self.token, earlier.after, context)
@@ -274,28 +274,28 @@ class CollectPayment(OrderCommand):
             require_token(view, context)
         note = context.encrypt(view, self.note)
         # `Collection.AGAIN` settles nothing, so its branches ignore this value.
-        how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
+        settlement: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
         # Failed payments come first. Without any, collect for the goods that shipped although they were cancelled.
         if cancelled_surplus(view) and not unpaid_parcels.unpaid_parcel_numbers(view):
-            settlement = None if self.how is Collection.AGAIN else how  # None charges the customer
-            return accept_cancelled(view, settlement, context, by=context.actor, note=note)
+            how = None if self.how is Collection.AGAIN else settlement  # None charges the customer
+            return accept_cancelled(view, how, context, by=context.actor, note=note)
         if self.how is Collection.AGAIN:
             return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
         settled = context.recorded(payments.ParcelSettled)
         # Once everything is settled, repeating the same choice changes nothing, and the opposite choice is refused.
-        if settled and settled[-1].how != how and not unpaid_parcels.unpaid_parcel_numbers(view):
+        if settled and settled[-1].how != settlement and not unpaid_parcels.unpaid_parcel_numbers(view):
             recorded = "paid elsewhere" if settled[-1].how == "elsewhere" else "written off"
             raise CommandRefused(f"the amount is already recorded as {recorded}, which cannot be changed", field="how")
-        return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
+        return unpaid_parcels.settle(view, settlement, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
-        accepted = change.find(orders.AssignmentExtended)
+        accepted = change.find(orders.AssignmentExtended)  # cancelled goods that now count as a shipment
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
         if self.how is not Collection.AGAIN:
             return Effect(units=units, settled=_total([event.amount for event in change.find(payments.ParcelSettled)]))
         if not accepted:
-            return _charge_again(change.before)
-        # The cancellation released the authorization, so the gateway may decline a new one.
+            return _reauthorization_effect(change.before)
+        # `charged` promises only an attempt: the cancellation released the authorization, and a new one may fail.
         return Effect(units=units, charged=value_handed_over(change.after) - value_handed_over(change.before))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
@@ -328,15 +328,12 @@ class SyncPayment(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class SyncAfterWebhook(SyncPayment):
-    """Request the payment's status after a webhook, unless the webhook reports a change that is already known.
+    """Request the payment's status after a webhook, unless the webhook reports a change that is already known."""
 
-    See `WebhookEvent` for the fields.
-    """
-
-    kind: str
-    payment: str = ""
-    captured: int | None = None
-    closed: bool = False
+    kind: str  # the webhook's event type
+    payment: str = ""  # the provider's ID of the payment
+    captured: int | None = None  # its captured total, if the webhook is about the payment itself
+    closed: bool = False  # no more can be captured from it
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.captured is not None and is_explained(view, self.payment, self.captured, closed=self.closed):
@@ -344,10 +341,10 @@ class SyncAfterWebhook(SyncPayment):
         return on_payment(view, payments.RequestSync(reason=self.kind, at=context.now))
 
 
-def _charge_again(view: OrderView) -> Effect:
+def _reauthorization_effect(view: OrderView) -> Effect:
     """Return the effect of a new authorization for the unpaid parcels.
 
-    For goods that left unplanned it promises only an attempt, because the payment method may allow no further charge.
+    For `accepted` surplus it promises only an attempt (`charged`), because the payment method may allow no new charge.
     """
     numbers = unpaid_parcels.unpaid_parcel_numbers(view)
     unpaid = _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])

@@ -1,4 +1,8 @@
-"""Calculate the charges and refunds that result when a parcel ships, goods are cancelled or an order hold ends."""
+"""Calculate the charges and refunds that result when a parcel ships, goods are cancelled or an order hold ends.
+
+`to_charge`, `to_release` and `to_refund` predict the minor units that the gateway would still capture, void and refund
+for an order whose goods are worth a given value. `funding` splits the next goods' value by how it is paid.
+"""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -16,9 +20,9 @@ from orderwright.domain.values import Money, Units
 
 
 def of_shipment(change: Transition, accepted: Sequence[Units] = ()) -> Effect:
-    """Return how a parcel is paid, including the unplanned units that a worker will accept.
+    """Return how a parcel is paid. `accepted` is the surplus that a worker will count as shipped too.
 
-    The last parcel also triggers the captures that were deferred.
+    If the payment allows only one capture, that is `deferred` until the last parcel, which then pays for all of them.
     """
     view = change.before
     shipped = value_handed_over(change.after, accepted).amount
@@ -39,7 +43,7 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     value_after = before.amount - value_cancelled(view, units).amount
     released = to_release(view, value_after)
     refunded = to_refund(view, value_after)
-    if view.order.cancelled or view.order.cancelling_units:
+    if view.order.cancelled or view.order.cancelling_units:  # completed or pending cancellations
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
     refund = money_or_none(view, refunded)

@@ -13,7 +13,7 @@ _ERASED = (
 
 def stored_token(token: str, view: OrderView, context: CommandContext) -> str:
     """Encrypt the token, unless the order has it unencrypted from an earlier release, so that the two stay equal."""
-    owner = view.placed.person.owner
+    owner = view.placed.person.owner  # whose key encrypts the order's data; empty if that data is unencrypted
     if not (token and owner and context.key_store) or token in view.order.payment_tokens():
         return token
     key = context.key_store.key(owner)

@@ -2,8 +2,9 @@
 
 A worker authorizes the payment, captures each parcel's amount, and voids the unused amount. Before each call to the
 payment gateway, an event records an idempotency key that stays the same across retries. A payment has at most one
-active authorization and at most one pending gateway call. A result that does not belong to the pending call is a
-duplicate and is ignored. The captured amount never exceeds the authorized amount.
+active authorization and at most one pending gateway call, `payment.open`. A result that does not belong to that call is
+a duplicate and is ignored. The captured amount never exceeds the authorized amount. `AuthorizationExpiring` marks the
+authorization as `lapsed`, so that a worker voids its remainder and replaces it.
 """
 
 from collections.abc import Sequence
@@ -35,7 +36,6 @@ class PaymentCommand(Struct, frozen=True, kw_only=True):
 
 
 def decide(command: PaymentCommand, payment: Payment) -> Events:
-    """Apply the command's rule."""
     return command.decide(payment)
 
 
@@ -65,14 +65,14 @@ class StartAuthorization(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
-    """Record a successful authorization. See `Authorized` for the fields."""
+    """Record a successful authorization. `taken` is the capture's ID if the checkout has already captured the money."""
 
     reference: str
     amount: Money
     expires_at: datetime
     at: datetime
-    one_capture: bool = False
-    one_use: bool = False
+    one_capture: bool = False  # the gateway releases the rest after the first capture
+    one_use: bool = False  # the payment method cannot be charged again
     taken: str = ""
 
     def decide(self, payment: Payment) -> Events:
@@ -86,10 +86,8 @@ class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):
-    """Record a declined authorization."""
-
     code: str
-    hard: bool
+    hard: bool  # this payment method must not be retried
     at: datetime
 
     def decide(self, payment: Payment) -> Events:
@@ -139,8 +137,8 @@ class AskAgain(PaymentCommand, frozen=True, kw_only=True):
 class StartCapture(PaymentCommand, frozen=True, kw_only=True):
     """Record that the payment for a parcel is about to be captured.
 
-    `allowance` is the value of all parcels handed over so far, which total captures never exceed. For `last` and
-    `along`, see `CaptureStarted`.
+    `allowance` is the value of all parcels handed over so far, which total captures never exceed. `last` marks the
+    authorization's final capture. `along` lists the parts of `amount` that pay for other parcels.
     """
 
     fulfillment_id: str
@@ -180,8 +178,6 @@ class StartCapture(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordCaptured(PaymentCommand, frozen=True, kw_only=True):
-    """Record a successful capture."""
-
     fulfillment_id: str
     reference: str
     amount: Money
@@ -205,8 +201,6 @@ class RecordCaptured(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordCaptureRefused(PaymentCommand, frozen=True, kw_only=True):
-    """Record that the gateway rejected a capture."""
-
     fulfillment_id: str
     code: str
     at: datetime
@@ -219,7 +213,7 @@ class RecordCaptureRefused(PaymentCommand, frozen=True, kw_only=True):
 
 
 class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
-    """Mark a parcel as paid elsewhere or written off, after a failed capture or if it `was_cancelled`."""
+    """Mark a shipped parcel whose payment cannot be captured as paid elsewhere or written off."""
 
     fulfillment_id: str
     amount: Money
@@ -227,8 +221,8 @@ class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
     by: str
     note: Note
     at: datetime
-    was_cancelled: bool = False
-    repaid: int = 0
+    was_cancelled: bool = False  # the goods shipped although they were cancelled
+    repaid: int = 0  # the minor units of `amount` that the customer had paid in advance and has got back
 
     def decide(self, payment: Payment) -> Events:
         """Settle a parcel only if the gateway cannot capture its payment, so that the customer never pays twice."""
@@ -273,8 +267,6 @@ class StartVoid(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
-    """Record a successful void."""
-
     reference: str
     at: datetime
 
@@ -282,15 +274,14 @@ class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
         operation = pending_operation(payment, "void")
         if operation is None:
             return []
-        authorized = operation.amount or payment.authorized  # only the void of an unused payment has its own amount
+        # Only the void of an unused checkout payment has `operation.amount`. The remainder is then 0.
+        authorized = operation.amount or payment.authorized
         currency = authorized.currency if authorized else ""
         amount = Money(amount=payment.remainder(), currency=currency)
         return [events.Voided(key=operation.key, reference=self.reference, amount=amount, at=self.at)]
 
 
 class RecordVoidRefused(PaymentCommand, frozen=True, kw_only=True):
-    """Record that the gateway rejected a void."""
-
     code: str
     at: datetime
 
@@ -340,14 +331,14 @@ class RequestSync(PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordDispute(PaymentCommand, frozen=True, kw_only=True):
-    """Record the current status of a dispute. `lost` is None while it is undecided. For `refund`, see the event."""
+    """Record the current status of a dispute. `lost` is None while it is undecided."""
 
     reference: str
     amount: Money
     reason: str
     at: datetime
     lost: bool | None = None
-    refund: str = ""
+    refund: str = ""  # the ID of the refund with which the provider paid the dispute, if any
 
     def decide(self, payment: Payment) -> Events:
         """Record what has changed. No result is final, because an appeal can reopen or reverse it."""

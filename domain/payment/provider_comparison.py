@@ -1,7 +1,4 @@
-"""Compare the payment provider's record of a payment with Orderwright's record.
-
-The comparison returns the events that bring Orderwright's record up to date.
-"""
+"""Compare the provider's record of one authorization (`state`) with Orderwright's record of the order's `payment`."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -24,7 +21,8 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
     """
     if payment.open is None or payment.open.operation == "refund":
         yield from captures_and_voids(order_id, payment, state, now)
-    for refund in sorted(state.refunds, key=lambda refund: not refund.ours):  # a failure precedes its replacement
+    # Orderwright's own refunds come first, so that a failure is recorded before the external refund that replaces it.
+    for refund in sorted(state.refunds, key=lambda refund: not refund.ours):
         yield from _refund(payment, state.reference, refund, now)
     known_refunds = {*payment.external_refunds, *(refund.reference for refund in state.refunds)}
     for dispute in state.disputes:
@@ -52,7 +50,7 @@ def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Itera
         if alert.outcome and not was_closed:
             yield events.FraudAlertClosed(reference=alert.reference, outcome=alert.outcome, at=now)
     # Apart from an approval, only a refund, a dispute or the end of the authorization closes a review.
-    has_money = state.capturable or state.captured.amount
+    has_money = state.capturable or state.captured.amount  # `capturable` is the amount that is still authorized
     is_intact = has_money and not (state.refunds or state.disputes)
     listed = {alert.reference for alert in state.fraud_alerts}
     for reference, known in payment.fraud_alerts.items():
@@ -66,24 +64,24 @@ def captures_and_voids(
 ) -> Iterator[events.PaymentEvent]:
     """Yield the capture or void that was made at the provider, if its captured or authorized amount differs."""
     currency = state.captured.currency
-    extra = state.captured.amount - payment.captured_on(state.reference)
-    if extra < 0:  # the provider's state is out of date
+    unrecorded = state.captured.amount - payment.captured_on(state.reference)
+    if unrecorded < 0:  # the provider's state is out of date
         return
     is_current_authorization = state.reference == payment.reference and not payment.taken  # not a prepayment
     remainder = payment.remainder() if is_current_authorization else 0
-    if extra:
+    if unrecorded:
         yield events.CapturedExternally(
             capture_id=f"{order_id}+e{len(payment.external_captures) + 1}+0",  # a fulfillment ID of no parcel
             payment=state.reference,
-            amount=Money(amount=extra, currency=currency),
-            from_authorization=min(extra, remainder),
+            amount=Money(amount=unrecorded, currency=currency),
+            from_authorization=min(unrecorded, remainder),
             at=now,
         )
-    has_ended = not (state.capturable or state.awaiting_customer)
-    if remainder > extra and has_ended and not payment.closed_by_capture:
+    has_ended = not (state.capturable or state.awaiting_customer)  # nothing is authorized, and nobody can still pay
+    if remainder > unrecorded and has_ended and not payment.closed_by_capture:
         yield events.VoidedExternally(
             payment=state.reference,
-            amount=Money(amount=remainder - extra, currency=currency),
+            amount=Money(amount=remainder - unrecorded, currency=currency),
             expired=state.expired,
             at=now,
         )

@@ -1,8 +1,7 @@
 """The commands that approve refunds and pay them through the payment gateway, each with its rule.
 
-The customer is charged separately for each parcel, so one refund may be split across several charges. The total of the
-currently approved refunds never exceeds the captured amount, so repeated or concurrent requests cannot refund the same
-money twice.
+Each parcel has its own capture, so a refund is split into "shares", one for each capture that it is paid from. The
+approved refunds never exceed the captured amount, so repeated or concurrent requests cannot refund money twice.
 """
 
 from datetime import datetime
@@ -18,7 +17,7 @@ from orderwright.domain.values import Money, Units
 
 
 class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
-    """Approve a refund of captured money. For the optional fields, see `RefundPromised`."""
+    """Approve a refund of captured money. `units` and `shipping` (in minor units) only record what it covers."""
 
     amount: Money
     reason: events.RefundReason
@@ -27,7 +26,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     at: datetime
     units: tuple[Units, ...] = ()
     shipping: int = 0
-    request_digest: str = events.NO_KEY
+    request_digest: str = events.NO_KEY  # the gateway keeps it, so that the request can be recognized after a restore
 
     def decide(self, payment: Payment) -> commands.Events:
         """Split the refund over the captures, newest first, because those stay refundable the longest."""
@@ -71,7 +70,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
 
 
 class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
-    """Record that part of a refund is about to be sent to the gateway. `ordinal` identifies that `Share`."""
+    """Record that the share with this `ordinal` is about to be sent to the gateway."""
 
     ordinal: int
     at: datetime
@@ -94,8 +93,6 @@ class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordRefunded(commands.PaymentCommand, frozen=True, kw_only=True):
-    """Record a successful refund."""
-
     reference: str
     amount: Money
     at: datetime
@@ -135,8 +132,6 @@ class RecordRefundPending(commands.PaymentCommand, frozen=True, kw_only=True):
 
 
 class RecordRefundRefused(commands.PaymentCommand, frozen=True, kw_only=True):
-    """Record that the gateway rejected a refund."""
-
     code: str
     at: datetime
 

@@ -1,8 +1,9 @@
-"""The state of an order's payment, rebuilt from its events.
+"""The state of an order's payment, rebuilt from its events. Amounts of type `int` are in minor units.
 
 An "external" capture or refund was made directly at the payment provider. A "share" is the part of one of Orderwright's
 own refunds that is paid from one capture. If a share fails, an external refund or a lost dispute can "replace" it: the
-customer then has that money, and must not get it again.
+customer then has that money, and must not get it again. A "prepayment" was captured by the shop's checkout. It is
+recorded as an authorization, from which the parcels are then captured without a gateway call.
 """
 
 from collections import Counter
@@ -36,8 +37,8 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
     amount: Money | None = None
     fulfillment_id: str | None = None
     token: str = ""  # the payment method to authorize, or the unused checkout payment to void
-    last: bool = False
-    along: tuple[events.ParcelShare, ...] = ()
+    last: bool = False  # it is the authorization's final capture
+    along: tuple[events.ParcelShare, ...] = ()  # the parts of a capture that pay for other parcels
     unknown: bool = False
 
     def shares(self, amount: Money) -> Iterator[events.ParcelShare]:
@@ -74,7 +75,8 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
     """The part of a refund that is paid against one parcel's capture.
 
     `reference` is the gateway's refund ID and `code` is its error code after a failure. `ordinal` identifies the job
-    that pays the share; it changes when an operator confirms that the gateway never received the request.
+    that pays the share; it changes when an operator confirms that the gateway never received the request. The state is
+    `pending` while the gateway is paying the share, and `elsewhere` if an operator recorded it as paid another way.
     """
 
     amount: Money
@@ -98,7 +100,7 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Refund(Struct, frozen=True, kw_only=True):
-    """An approved refund, with `shares` by fulfillment ID. For most other fields, see `RefundPromised`.
+    """An approved refund, with `shares` by fulfillment ID. `units` and `shipping` record what it covers.
 
     When an operator settled it, external refunds in its place had paid `paid_externally` and had failed to pay
     `failed_externally`, in minor units. `paid_by_disputes` is the part of `paid_externally` that lost disputes paid.
@@ -110,7 +112,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     automatic: bool = False  # a worker approved it, for goods that were not sent
     approved_at: datetime | None = None
     precedes_captures: bool = False  # it was approved before the first capture for a parcel
-    request_digest: str = ""
+    request_digest: str = ""  # identifies the caller's request after a restore
     paid_externally: int = 0
     failed_externally: int = 0
     paid_by_disputes: int = 0
@@ -178,7 +180,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     authorizations: int = 0  # the number that were requested
     authorized: Money | None = None
     voided: Money | None = None
-    accepted: Mapping[str, int] = field(default_factory=dict)  # by reference: the amount that its checkout captured
+    accepted: Mapping[str, int] = field(default_factory=dict)  # each successful one by reference: the prepayment, or 0
     decline_codes: Mapping[int, str] = field(default_factory=dict)  # by ordinal
     voids: int = 0  # the number that were requested
 
@@ -189,7 +191,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     expires_at: datetime | None = None
     one_capture: bool = False  # it allows only one capture
     one_use: bool = False  # the payment method cannot be authorized again
-    taken: str = ""  # the capture reference, if the checkout captured it immediately
+    taken: str = ""  # the capture reference, if it is a prepayment
     drawn_on: bool = False  # some of it has been captured
     closed_by_capture: bool = False  # that capture released the rest
     lapsed: bool = False  # it will not last until the next capture, and must be voided and replaced
@@ -262,16 +264,14 @@ class Payment(Struct, frozen=True, kw_only=True):
         return total
 
     def captured_externally(self, currency: str) -> int:
-        """Return the total of the external captures in minor units."""
         return sum(capture.amount for capture in self.external_captures.values() if capture.currency == currency)
 
     def refunded_externally(self, currency: str) -> int:
-        """Return the total of the external refunds in minor units."""
         amounts = [refund.amount for refund in self.external_refunds.values() if not refund.failed]
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
     def returned_credit(self, currency: str) -> int:
-        """Return the part of the external refunds that returned a rejected payment."""
+        """Return the part of the external refunds that returned a payment which was rejected for its wrong amount."""
         amounts = [refund.amount for refund in self.external_refunds.values() if refund.of_rejected]
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
@@ -311,7 +311,7 @@ class Payment(Struct, frozen=True, kw_only=True):
         without_disputes = replace(self, disputes={})
         return self.replaced_refunds(currency) - without_disputes.replaced_refunds(currency)
 
-    def _replaced_by_payment(self) -> Counter[str]:
+    def _replaced_by_authorization(self) -> Counter[str]:
         """Return the amounts of `replaced_refunds` by the authorization from which each refund was to be paid."""
         totals = Counter[str]()
         for currency in {refund.amount.currency for refund in self.external_refunds.values()}:
@@ -323,7 +323,7 @@ class Payment(Struct, frozen=True, kw_only=True):
                     totals[self.receipts[parcel].authorization] += part
         return totals
 
-    def _external_refunds_by_payment(self) -> Counter[str]:
+    def _external_refunds_by_authorization(self) -> Counter[str]:
         totals = Counter[str]()
         for refund in self.external_refunds.values():
             if not refund.failed:
@@ -331,15 +331,14 @@ class Payment(Struct, frozen=True, kw_only=True):
         return totals
 
     def refunded_externally_on(self, reference: str) -> int:
-        """Return the total of the external refunds on one authorization, in minor units."""
-        return self._external_refunds_by_payment()[reference]
+        return self._external_refunds_by_authorization()[reference]
 
     def prepaid_remainder(self) -> int:
         """Return the amount, in minor units, that the checkout captured and no parcel has used."""
         return self.remainder() if self.taken else 0
 
     def captured_total(self) -> int:
-        """Return the captured amount in minor units."""
+        """Return the total of the captures for parcels, which excludes external captures."""
         return sum(capture.amount for capture in self.captured.values())
 
     def remainder(self) -> int:
@@ -369,9 +368,9 @@ class Payment(Struct, frozen=True, kw_only=True):
         other captures in order. An empty `currency` selects the captures in all currencies.
         """
         prepaid = Counter({self.reference or "": self.prepaid_remainder()})
-        to_deduct = self._external_refunds_by_payment() - prepaid
+        to_deduct = self._external_refunds_by_authorization() - prepaid
         if to_deduct:
-            to_deduct -= self._replaced_by_payment()  # `refundable` already deducts the refunds that they replaced
+            to_deduct -= self._replaced_by_authorization()  # `refundable` already deducts the replaced refunds
         refundable = {}
         for capture_id, captured in {**self.captured, **self.external_captures}.items():
             if currency in {"", captured.currency}:
@@ -388,7 +387,6 @@ class Payment(Struct, frozen=True, kw_only=True):
         return refundable
 
     def has_open_dispute(self) -> bool:
-        """Return whether a dispute is undecided."""
         return any(dispute.lost is None for dispute in self.disputes.values())
 
     def taken_back(self, currency: str = "") -> int:
@@ -466,7 +464,7 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
             return replace(payment, open=None, capture_failed=failed)
         case events.ParcelSettled():
             failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel != event.fulfillment_id}
-            # The advance payment still counts as credit, so its part of the amount must not count again.
+            # The `repaid` part was paid in advance and still counts as received, so it must not also count as settled.
             rest = replace(event.amount, amount=event.amount.amount - event.repaid)
             settled = {**payment.settled, event.fulfillment_id: rest}
             return replace(payment, settled=settled, capture_failed=failed)
@@ -707,8 +705,8 @@ def _apply_external_capture(payment: Payment, event: events.CapturedExternally) 
 def _apply_external_refund(payment: Payment, event: events.RefundedExternally | events.ExternalRefundFailed) -> Payment:
     """Record an external refund or its failure. See `ExternalRefund` for `of_rejected` and `unsent`."""
     failed = isinstance(event, events.ExternalRefundFailed)
-    has_rejected_payment = AMOUNT_MISMATCH in payment.decline_codes.values()
-    # Once an authorization for the difference has started or a refund is approved, its amount relies on the credit.
+    has_rejected_payment = AMOUNT_MISMATCH in payment.decline_codes.values()  # the order keeps its money as credit
+    # Once an authorization for the difference has started or a refund is approved, its amount relies on that credit.
     credit_in_use = payment.authorized is not None or payment.open is not None or bool(payment.refunds)
     of_edit = any(item.reference == event.payment for item in payment.surcharges.values())
     of_rejected = has_rejected_payment and not (credit_in_use or of_edit or failed)
@@ -753,7 +751,7 @@ def _apply_not_done(payment: Payment) -> Payment:
 def _reserve_key(payment: Payment, reserved: events.ReservedKey) -> Payment:
     """Advance the counter from which the next key of this kind is built.
 
-    A key has the form `ID:KIND:ORDINAL`. That of a refund also ends with the number of the attempt.
+    A key has the form `ID:KIND:ORDINAL`, where ID names the parcel or the order. A refund's key adds `:ATTEMPT`.
     """
     parcel, _, ordinal_text, *tries = reserved.key.split(":")
     ordinal = int(ordinal_text)

@@ -24,9 +24,9 @@ _KEY_NAMES = {"authorize": "auth", "capture": "capture", "void": "void"}
 class Surcharge(Struct, frozen=True, kw_only=True):
     """The state of one edit's payment. `open` is the pending call, and `calls` counts the calls that were started.
 
-    `status` is `authorized` until a capture starts, `uncapturable` until the void that follows a failed capture, and
-    `failed` once the payment has ended without money. `code` is the gateway's reason, and `ended` holds the keys of the
-    calls that have a result.
+    `status` is `authorized` until the capture ends, `uncapturable` from a failed capture until its void ends, and
+    `failed` once the payment has ended without money. `code` is the gateway's reason for a failure, and `ended` holds
+    the keys of the calls that have a result.
     """
 
     amount: Money
@@ -90,24 +90,24 @@ def evolve(surcharge: Surcharge | None, event: PaymentEvent) -> Surcharge:  # no
     if isinstance(event, events.AuthorizationStarted):
         return Surcharge(amount=event.amount, open_key=event.key, open_since=event.at, calls=1)
     assert surcharge is not None  # noqa: S101 - the authorization comes first
-    ended = replace(surcharge, open=None, ended=(*surcharge.ended, surcharge.open_key))
+    after_call = replace(surcharge, open=None, ended=(*surcharge.ended, surcharge.open_key))
     match event:
         case events.CaptureStarted() | events.VoidStarted():
             operation: Operation = "void" if isinstance(event, events.VoidStarted) else "capture"
             calls = surcharge.calls + 1
             return replace(surcharge, open=operation, open_key=event.key, open_since=event.at, calls=calls)
-        case events.Authorized():
+        case events.Authorized():  # `taken` is set if the checkout has already captured the money
             status: Literal["captured", "authorized"] = "captured" if event.taken else "authorized"
-            return replace(ended, status=status, reference=event.reference, amount=event.amount)
+            return replace(after_call, status=status, reference=event.reference, amount=event.amount)
         case events.Captured():
-            return replace(ended, status="captured", amount=event.amount)
+            return replace(after_call, status="captured", amount=event.amount)
         case events.CaptureFailed() | events.OperationNotDone(operation="capture"):
-            return replace(ended, status="uncapturable", code=getattr(event, "code", "not_done"))
+            return replace(after_call, status="uncapturable", code=getattr(event, "code", "not_done"))
         case events.Voided():
-            return replace(ended, status="failed")
+            return replace(after_call, status="failed")
         case events.VoidFailed() | events.OperationNotDone(operation="void"):
-            return replace(ended, status="failed", void_failed=True)
+            return replace(after_call, status="failed", void_failed=True)
         case events.AuthorizationDeclined() | events.OperationNotDone():
-            return replace(ended, status="failed", code=getattr(event, "code", "not_done"))
+            return replace(after_call, status="failed", code=getattr(event, "code", "not_done"))
         case _:
             return surcharge

@@ -1,8 +1,7 @@
 """Reconcile Orderwright's payment events with a file exported from the payment provider's dashboard.
 
-The file has one row per payment. The rows contain no idempotency keys, so this module matches rows to events by the
-provider's payment ID. The rows also omit the captured amount, so this module can check only that the captured amount in
-the events is plausible.
+The file has one row per payment. The rows contain no idempotency keys, so they are matched by the provider's payment
+ID. They also omit the captured amount, so this module can check only that the recorded amount is plausible.
 """
 
 from collections.abc import Iterable, Iterator
@@ -22,7 +21,7 @@ class ExportedPayment:
 
     references: tuple[str, ...]
     amount: Money
-    returned: int
+    returned: int  # the row's refunded amount, in minor units
     is_captured: bool
     is_authorized: bool
     at: datetime
@@ -33,7 +32,6 @@ class ExportedPayment:
         return (self.is_captured or self.is_authorized) and self.returned < self.amount.amount
 
     def describe(self) -> str:
-        """Describe the payment as the export reports it."""
         if self.is_captured:
             state = "captured"
         elif self.is_authorized:
@@ -49,11 +47,9 @@ class ExportedPayment:
 
 @dataclass(slots=True)
 class RecordedAuthorization:
-    """A recorded authorization and its captures."""
-
     authorized: payments.Authorized
     captures: list[payments.Captured] = field(default_factory=list)
-    external: list[payments.CapturedExternally] = field(default_factory=list)
+    external: list[payments.CapturedExternally] = field(default_factory=list)  # captures made directly at the provider
 
     def references(self) -> Iterator[str]:
         yield self.authorized.reference
@@ -62,14 +58,13 @@ class RecordedAuthorization:
     def captured(self, until: datetime | None = None) -> int:
         """Return the amount captured by `until`, in minor units. A prepayment does not count again per parcel."""
         captures: list[payments.Authorized | payments.Captured | payments.CapturedExternally] = [*self.external]
-        if self.authorized.taken:
+        if self.authorized.taken:  # a prepayment: the checkout captured the whole amount
             captures.append(self.authorized)
         else:
             captures.extend(self.captures)
         return sum(capture.amount.amount for capture in captures if until is None or capture.at <= until)
 
     def describe(self) -> str:
-        """Describe the payment as the events record it."""
         captured = Money(amount=self.captured(), currency=self.authorized.amount.currency)
         return (
             f"{format_money(captured)} of {format_money(self.authorized.amount)} captured, "
@@ -83,7 +78,7 @@ def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[Rec
     for event in events:
         if isinstance(event, payments.Authorized):
             authorizations.append(RecordedAuthorization(event))
-        elif isinstance(event, payments.Captured):
+        elif isinstance(event, payments.Captured):  # each edit has its own payment; `edit_of` is 0 for the order's own
             of_same_payment = [item for item in authorizations if edit_of(item.authorized) == edit_of(event)]
             if of_same_payment:
                 of_same_payment[-1].captures.append(event)
@@ -122,7 +117,6 @@ def missing_from_export(recorded: RecordedAuthorization) -> Difference:
 
 
 def missing_from_events(exported: ExportedPayment) -> Difference:
-    """Report an exported payment that has no matching events."""
     here = "no payment has this reference"
     return Difference(
         kind="unknown here", order_id="", subject=exported.references[0], here=here, there=exported.describe()

@@ -1,7 +1,6 @@
 """Check that payment events match the payment gateway's transactions, and that orders match the stock records.
 
-These functions do no I/O. They report differences and correct nothing, because an operator must first find the cause of
-each difference. Possible causes include a lost gateway response and data loss.
+These functions correct nothing, because an operator must first find each difference's cause, such as a lost response.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -54,15 +53,16 @@ class RecordedOperation:
     """The recorded state of one gateway operation. `amount` is None for a void that has not completed."""
 
     operation: Operation
-    state: str  # see `LedgerEffect`
+    state: str  # "open" (no result yet), "done", "refused", "bounced" or "concluded as not done"
     amount: Money | None
     since: datetime
     reference: str = ""
 
 
+# The `LEDGER` of an event class names the gateway operation that it starts or ends, and that operation's new state.
 _EFFECTS = {event: event.LEDGER for event in get_args(payments.PaymentEvent) if event.LEDGER}
 _STARTED = {event: effect.operation for event, effect in _EFFECTS.items() if effect.state == "open"}
-_ENDED = {event: effect.state for event, effect in _EFFECTS.items() if effect.state not in {"open", "done"}}
+_FAILED = {event: effect.state for event, effect in _EFFECTS.items() if effect.state not in {"open", "done"}}
 COMPLETED = {event: effect.operation for event, effect in _EFFECTS.items() if effect.state == "done"}
 """The operation that each event type reports as done."""
 
@@ -82,7 +82,7 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
             amount = getattr(event, "amount", None)
             started = RecordedOperation(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
             operations[event.key] = started
-        elif isinstance(event, payments.Authorized) and event.taken:
+        elif isinstance(event, payments.Authorized) and event.taken:  # the ID of the checkout's capture
             prepaid.add(event.taken)
             done = replace(operations[event.key], operation="capture", state="done", since=event.at)
             operations[event.key] = replace(done, reference=event.taken, amount=event.amount)
@@ -95,8 +95,8 @@ def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, Re
             operations[event.key] = replace(
                 started, state="done", amount=total, since=event.at, reference=event.reference
             )
-        elif kind in _ENDED:
-            operations[event.key] = replace(operations[event.key], state=_ENDED[kind], since=event.at)
+        elif kind in _FAILED:
+            operations[event.key] = replace(operations[event.key], state=_FAILED[kind], since=event.at)
         else:
             operations |= recovered_operations(event)
     return operations
@@ -150,7 +150,6 @@ def duplicate_entry(entry: LedgerEntry) -> Difference:
 
 
 def missing_from_ledger(key: str, recorded: RecordedOperation) -> Difference:
-    """Report a recorded result that is missing from the gateway's ledger."""
     return difference("unknown there", key, _describe(recorded), "no record with this key")
 
 
@@ -172,16 +171,16 @@ def format_utc(at: datetime) -> str:
 
 # --- stock: every allocation must match an unshipped parcel, and vice versa ---
 
-Quantities = dict[tuple[str, str], int]
+Quantities = dict[tuple[str, str], int]  # units by stock stream, and by the ID of a parcel or an order
 
 
 @dataclass(slots=True)
 class StockReconciler:
     """Replays all events to check that stock allocations and backorders match the orders.
 
-    They must match at every position, because one transaction writes both. `queued` holds each order's backordered
-    units by (stock stream, order ID), according to the order's events. `used_streams` are the stock streams in which an
-    order has ever had a parcel or a backorder.
+    They must match at every position, because one transaction writes both. `stock` buffers the stock events that
+    `states` does not include yet. According to the orders' events, `parcels` are unshipped and `queued` holds each
+    order's backorders. `used_streams` are the stock streams in which an order has ever had a parcel or a backorder.
     """
 
     stock: dict[str, list[stocks.StockEvent]] = field(default_factory=dict)
@@ -201,7 +200,7 @@ class StockReconciler:
                 self.parcels[event.fulfillment_id] = event
                 self.used_streams.update(stock_stream(event.warehouse, item.sku) for item in event.units)
             case fulfillments.StoodDown() | fulfillments.HandedOver() | fulfillments.ShipmentAccepted():
-                self.parcels.pop(entity_id, None)
+                self.parcels.pop(entity_id, None)  # it was cancelled or has shipped
             case (
                 fulfillments.UnitsTakenOut(units=units)
                 | fulfillments.ShortPicked(units=units)
@@ -213,7 +212,7 @@ class StockReconciler:
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
                 self.used_streams.update(stock_stream(parcel.warehouse, item.sku) for item in units)
-            case fulfillments.UnitsRenumbered(were_removed=False):
+            case fulfillments.UnitsRenumbered(were_removed=False):  # an edit moved its contents to other order lines
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=event.apply_to(parcel.units))
             case FulfillmentPlanned() | LinesCancelled() | AssignmentExtended() | OrderEdited():
@@ -247,7 +246,7 @@ class StockReconciler:
         for stream, stock in self.states.items():
             for fulfillment_id, units in stock.allocations.items():
                 allocated[stream, fulfillment_id] = units
-            for order_id, units in stock.backorders.items():
+            for order_id, units in stock.backorders.items():  # the order does not count `reserved` units as missing
                 backordered[stream, order_id] = units - stock.claim_of(order_id).reserved
         queued: Quantities = {}
         for waiting in self.queued.values():
@@ -260,7 +259,7 @@ class StockReconciler:
     def _required_allocations(self) -> Quantities:
         required: Quantities = {}
         for parcel in self.parcels.values():
-            if parcel.untracked:
+            if parcel.untracked:  # no stock is allocated for it
                 continue
             for units in parcel.units:
                 key = (stock_stream(parcel.warehouse, units.sku), parcel.fulfillment_id)

@@ -1,7 +1,8 @@
 """Check that an order's parcels contain what the customer was charged for, and contain it once.
 
 A difference ends when staff have dealt with the units: by a return, by a refund of at least their price, or by
-dismissing the needs-attention item of units that were not charged.
+dismissing the needs-attention item of units that were not charged. An edit that swaps a product appends a line, whose
+`replaces` is the number of the "submitted" line, which the order had when it was placed.
 """
 
 from collections import Counter, defaultdict
@@ -30,7 +31,7 @@ def order_differences(view: OrderView, stocked_skus: Container[str]) -> Iterator
         return
     if view.order.closed:
         yield from _charged_but_not_sent(view, placed, stocked_skus)
-    if any(parcel.sent_report for parcel in view.fulfillments.values()):
+    if any(parcel.sent_report for parcel in view.fulfillments.values()):  # cancelled or removed units have shipped
         yield from _duplicates(view, placed)
 
 
@@ -39,7 +40,7 @@ def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Co
     sent = frozenset(
         parcel.created.fulfillment_id
         for parcel in view.fulfillments.values()
-        if parcel.handed_over and parcel.created and parcel.created.warehouse
+        if parcel.handed_over and parcel.created and parcel.created.warehouse  # a digital delivery has no warehouse
     )
     lines = placed.lines_by_number()
     collected = view.payment.captured_total() + view.payment.prepaid_remainder()
@@ -58,7 +59,7 @@ def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Co
 
 def _replaces_download(line: OrderLine, lines: Mapping[int, OrderLine]) -> bool:
     """Return whether the line is another SKU in place of a download. Earlier releases marked those as digital."""
-    downloads = {other.sku for other in lines.values() if other.digital and not other.edit}
+    downloads = {other.sku for other in lines.values() if other.digital and not other.edit}  # not added by an edit
     ordered = _as_ordered(line, lines)
     submitted = lines.get(ordered.replaces, ordered)
     return submitted.sku in downloads and ordered.sku not in downloads
@@ -95,12 +96,12 @@ def _charged(view: OrderView) -> Counter[int]:
 
 
 def _shipped(view: OrderView) -> Counter[int]:
-    """Return the units that went to the customer. Uncharged ones count while the needs-attention list has them."""
+    """Return the units that went to the customer. Unbilled surplus counts while the needs-attention list has it."""
     is_listed = any(item.kind is Kind.SHIPPED_AFTER_CANCEL for item in order_items(view))
     surplus = unbilled_surplus(view) if is_listed else {}
     units = Counter[int]()
     for number, parcel in view.fulfillments.items():
-        if parcel.undelivered:
+        if parcel.undelivered:  # lost, or returned to the sender
             continue
         if parcel.handed_over:
             units += by_line(parcel.units)
@@ -109,8 +110,8 @@ def _shipped(view: OrderView) -> Counter[int]:
 
 
 def _unresolved(view: OrderView, lines: list[OrderLine], units: int) -> int:
-    """Return how many of these units of the lines were neither returned nor refunded."""
-    for item in view.returns.billed().values():
+    """Return how many of these units are in no return or claim, or 0 if the order's refunds cover their price."""
+    for item in view.returns.billed().values():  # all except the returns of unbilled surplus
         units -= sum(item.reserved()[line.number] for line in lines)
     if units <= 0:
         return 0

@@ -22,7 +22,7 @@ class ProviderPayment:
     reference: str
     order_id: str
     currency: str
-    capturable: int
+    capturable: int  # still authorized
     captured: int
     refunded: int
     disputed: bool
@@ -51,12 +51,12 @@ def compare(
         there = f"a payment in the unknown currency {actual.currency}"
         return Difference(kind="unknown here", order_id=decode_id(order_id), subject=reference, here=here, there=there)
 
-    waiting = [item.reference for item in payment.unsettled_surcharges() if not item.open]
-    if reference in waiting and actual.capturable and not actual.captured:
+    waiting_surcharges = [item.reference for item in payment.unsettled_surcharges() if not item.open]  # no pending call
+    if reference in waiting_surcharges and actual.capturable and not actual.captured:
         return None  # the authorized payment of an edit is captured once the order's hold ends
 
     pending = [(payment.open.operation, payment.open.started_at)] if payment.open else []
-    if reference in payment.references():
+    if reference in payment.references():  # the order has used this payment
         captured = payment.captured_on(reference)
         refunded = payment.refunded_on(reference)
         amounts_match = captured == actual.captured and refunded == actual.refunded
@@ -88,7 +88,7 @@ def _status_mismatch(actual: ProviderPayment, payment: Payment, others_disputed:
     if actual.capturable and not in_use:
         return "still authorized there"
     is_released = not (actual.capturable or actual.captured)
-    if in_use and is_released and not payment.lapsed:
+    if in_use and is_released and not payment.lapsed:  # `lapsed`: Orderwright already knows that it is unusable
         return "released there"
     return ""
 

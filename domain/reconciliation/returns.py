@@ -14,15 +14,15 @@ from orderwright.domain.streams import order_id_of, stock_stream
 
 @dataclass(slots=True)
 class ReturnReconciler:
-    """Replays all events and pairs each effect of a return with its record in another stream.
+    """Replays all events in global order, and pairs each effect of a return with its record in another stream.
 
-    One transaction writes both, so `unmatched` stays small. Its keys are the kind, the return and the other stream.
+    The return's event adds to `unmatched`, and the other event subtracts. One transaction writes both, so it stays
+    small. Its keys are the kind, the return's delivery ID, and the stock stream, replacement order or currency.
     """
 
     unmatched: Counter[tuple[str, str, str]] = field(default_factory=Counter)
 
     def read(self, stream: str, event: object) -> None:
-        """Process the next event in global order."""
         order_id = order_id_of(stream) or ""
         match event:
             case ReturnReceived(number=number):
@@ -46,7 +46,7 @@ class ReturnReconciler:
 
     def differences(self) -> Iterator[Difference]:
         for (kind, name, other), count in sorted(self.unmatched.items()):
-            unit, compared_with = _MEASURES[kind]
+            unit, compared_with = _UNIT_AND_COUNTERPART[kind]
             direction = "more" if count > 0 else "fewer"
             yield Difference(
                 kind=kind,
@@ -62,7 +62,7 @@ class ReturnReconciler:
             del self.unmatched[kind, name, other]
 
 
-_MEASURES = {
+_UNIT_AND_COUNTERPART = {
     "restock": ("unit(s)", "the stock ledger"),
     "replacement": ("replacement(s)", "the stored orders"),
     "return refund": ("minor unit(s)", "the credits of the paid order"),

@@ -17,7 +17,7 @@ _DeliveryEvent = stocks.StockReceived | stocks.StockExpected | stocks.IncomingSt
 
 @dataclass(slots=True, kw_only=True)
 class _Totals:
-    """One SKU of a transfer. `surplus` units were received under its ID without being taken from it.
+    """One SKU of a transfer. `surplus` units were received under its ID although they were not in transit.
 
     `unreceived` is what the origin sent and nobody received, and must equal what the destinations have `in_transit`.
     `booked_at` is when the units left or were last booked back at the origin. `changed_at` is the latest event's time.
@@ -66,7 +66,6 @@ class TransferReconciler:
     _pruned_at: datetime | None = None
 
     def read(self, stream: str, event: stocks.BookingEvent) -> None:
-        """Process the next event."""
         warehouse, sku = warehouse_and_sku(stream)
         self._prune(event.at)
         if isinstance(event, stocks.StockCounted):
@@ -104,18 +103,18 @@ class TransferReconciler:
             return
         totals.changed_at = event.at
         match event:
-            case stocks.StockTransferred():
+            case stocks.StockTransferred():  # a negative quantity takes units back
                 totals.unreceived += event.quantity
                 totals.lost = max(0, totals.lost - max(0, event.quantity))  # lost units have turned up
             case stocks.StockExpected():
                 totals.in_transit[warehouse] = event.outstanding
-            case stocks.IncomingStockCancelled():
+            case stocks.IncomingStockCancelled():  # the units are lost, or else back at the origin
                 units = totals.in_transit.pop(warehouse, 0)
                 if event.lost:
                     totals.lost += units
                 elif units:
                     totals.booked_at = event.at
-            case stocks.StockReceived():
+            case stocks.StockReceived():  # `transferred` is the part of `quantity` that was in transit
                 totals.unreceived -= event.transferred
                 totals.in_transit[warehouse] = max(0, totals.in_transit[warehouse] - event.quantity)
                 if hash((stream, event.delivery)) not in self._supplier_hashes:
@@ -133,13 +132,13 @@ class TransferReconciler:
 
     def _write_off(self, sku: str, units: int) -> None:
         """Reduce the SKU's surpluses, newest first, because the write-off may have corrected them."""
-        doubtful = self._with_surplus.get(sku)
-        while doubtful and units > 0:
-            corrected = min(units, doubtful[-1].surplus)
-            doubtful[-1].surplus -= corrected
+        transfers = self._with_surplus.get(sku)
+        while transfers and units > 0:
+            corrected = min(units, transfers[-1].surplus)
+            transfers[-1].surplus -= corrected
             units -= corrected
-            if not doubtful[-1].surplus:
-                doubtful.pop()
+            if not transfers[-1].surplus:
+                transfers.pop()
 
     def _prune(self, now: datetime) -> None:
         if self._pruned_at is None or now - self._pruned_at > RETENTION:

@@ -1,4 +1,8 @@
-"""The needs-attention items for an order's payment: shortfalls, disputes and fraud alerts. See also `money_owed.py`."""
+"""The needs-attention items for an order's payment: shortfalls, disputes and fraud alerts. See also `money_owed.py`.
+
+An operator dismisses an item by its key, so an item whose key contains an amount is listed again if that changes.
+`wait_for_payment` returns the advice to wait, with its actions, while a dispute is open or a sync is due.
+"""
 
 from collections.abc import Iterator
 
@@ -37,7 +41,7 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
 
 def dispute_items(view: OrderView) -> Iterator[Item]:
     for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
-        if dispute.lost is None:
+        if dispute.lost is None:  # undecided
             key = f"dispute-{number}-appeal-{dispute.appeals}" if dispute.appeals else f"dispute-{number}"
             yield Item(
                 kind=Kind.DISPUTE,
@@ -77,7 +81,7 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
             actions=tuple(actions),
         )
     is_cancelled = view.order.cancelled and not view.has_unshipped_goods()
-    if is_cancelled and is_unverified(view) and not payment.references():
+    if is_cancelled and is_unverified(view) and not payment.references():  # the order has no recorded payment
         yield Item(
             kind=Kind.PAYMENT_CHECK,
             key="unverified-payment",
@@ -114,7 +118,7 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
     """
     currency = view.placed.total.currency
     for number, refund in view.payment.refunds.items():
-        if not refund.paid_by_disputes:
+        if not refund.paid_by_disputes:  # what lost disputes had paid of it when staff settled it
             continue
         amount = view.money(refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
         if amount.amount > 0:
@@ -167,13 +171,13 @@ def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
 def shop_payment_items(view: OrderView) -> Iterator[Item]:
     """Yield a total that is too high for an unpaid order, a pending refund, and a missing capture.
 
-    A connected shop handles this payment, and each item ends when the shop shows the result.
+    A connected shop handles this payment outside the gateway, and each item ends when the shop shows the result.
     """
-    read = view.process.shop.last_read
+    read = view.process.shop.last_read  # the order as the shop last showed it
     if not read:
         return
-    debt = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
-    unsettled = debt - view.process.settled.get("outside", 0)
+    debt = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)  # cancelled goods and approved refunds
+    unsettled = debt - view.process.settled.get("outside", 0)  # less what is recorded as repaid
     if read.is_unpaid and unsettled > 0:
         key = f"shop-total-{debt}"
         amount = format_money(view.money(unsettled))

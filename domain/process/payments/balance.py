@@ -1,8 +1,8 @@
 """Compare the amount that a customer paid for an order with the value of the order's goods.
 
-Refunds are subtracted from the amount paid. The value covers both shipped goods and goods that are waiting to ship.
 An "external" capture or refund was made directly at the payment provider. "Credit" is money from external captures and
-from the payments for edits. A "share" is the part of one of Orderwright's own refunds that is paid from one capture.
+from the payments for edits. A "prepayment" was captured by the shop's checkout; if its amount was wrong, it is a
+"rejected payment" and counts as credit. A "share" is the part of an approved refund that is paid from one capture.
 """
 
 from collections.abc import Iterator
@@ -47,7 +47,6 @@ class Balance:
 
 
 def balance(view: OrderView) -> Balance:
-    """Return the order's balance."""
     payment = view.payment
     shipped = value_handed_over(view)
     currency = shipped.currency
@@ -56,10 +55,11 @@ def balance(view: OrderView) -> Balance:
     approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
     external = payment.refunded_externally(currency)
     lost = payment.taken_back(currency)
-    unapproved = external - payment.replaced_refunds(currency).total()  # `approved` already counts the rest
-    kept = received - approved - unapproved - lost
+    counted_twice = payment.replaced_refunds(currency).total()  # failed shares that `external` or `lost` has paid
+    kept = received - approved - external - lost + counted_twice
+    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
     recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
-    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)  # Orderwright had sent these
+    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
     overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
     # Shipped goods can also be unpaid because their capture is still to come. Only money that went back is a shortfall.
     missing = shipped.amount - (kept - repaid(view))
@@ -101,10 +101,10 @@ def failed_external_refunds(view: OrderView) -> int:
     if not total:
         return 0
     # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
-    replaced = payment.replaced_refunds(value_paid(view).currency)
+    replaced = payment.replaced_refunds(view.placed.total.currency)
     unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
-    kept = payment.most_refundable(value_paid(view).currency) + payment.prepaid_remainder() + unpaid_again
-    return min(total, kept - balance(view).overpaid)
+    still_held = payment.most_refundable(view.placed.total.currency) + payment.prepaid_remainder() + unpaid_again
+    return min(total, still_held - balance(view).overpaid)
 
 
 def listed_overpayment(view: OrderView) -> int:
@@ -125,7 +125,7 @@ def _failed_refund_total(view: OrderView) -> int:
     failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in of_disputes]
     if not failed:
         return 0
-    currency = value_paid(view).currency
+    currency = view.placed.total.currency
     total = sum(amount.amount for amount in failed if amount.currency == currency)
     # Such a refund of ours is either still listed as owed, or an operator has settled it since the failure.
     total -= payment.replaced_refunds(currency, failed=True).total()
@@ -140,7 +140,7 @@ def _returned_twice(view: OrderView, currency: str) -> int:
 
 
 def _prepaid_total(payment: Payment) -> int:
-    """Return the prepayment while it has a remainder, else 0. That is no overpayment, because `void` refunds it."""
+    """Return the prepayment while it has a remainder, else 0. The `void` step refunds that, so it is no overpayment."""
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
 
 
@@ -150,7 +150,7 @@ def _reserves_credit(view: OrderView) -> bool:
 
 
 def returned_overpayment(view: OrderView) -> int:
-    """Return what operators refunded before anything was paid for, which can only have been an overpayment."""
+    """Return what operators refunded before any parcel was captured, which can only have been an overpayment."""
     refunds = view.payment.refunds.values()
     return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
 
@@ -169,14 +169,12 @@ def _refunded_excess(view: OrderView) -> int:
 
 def repaid(view: OrderView) -> int:
     """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
+    # `settled` holds the repaid amount by kind of debt. An `outside` debt is money that the gateway never captured.
     return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
 
 
 def refund_limit(view: OrderView) -> int:
-    """Return the maximum amount that an operator can refund.
-
-    This excludes money that was captured in advance for unshipped goods. Cancelling those goods refunds it.
-    """
+    """Return the most that an operator can refund. Money for unshipped goods is refunded only by cancelling them."""
     total = value_not_cancelled(view)
     # Reserve the credit that unpaid goods will use. While an edit can still use the rest, reserve all of it.
     reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
@@ -188,14 +186,14 @@ def refund_limit(view: OrderView) -> int:
 
 
 def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
-    """Return the refund for cancelled goods, given the parts of the prepayment and external captures left unused."""
-    credit -= max(returned_overpayment(view), _refunded_excess(view))
+    """Return the refund for cancelled goods, given the unused parts of the prepayment and of the credit."""
+    credit -= max(returned_overpayment(view), _refunded_excess(view))  # operators have already refunded this
     # A parcel that was settled as "paid elsewhere" may have used an external capture, but not the payment for an edit.
     of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
     external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
     settled = sum(amount.amount for amount in view.payment.settled.values())
     credit = max(0, credit - min(settled, external))
-    return prepaid + credit - repaid(view) - unexplained_external_refunds(view, value_paid(view).currency)
+    return prepaid + credit - repaid(view) - unexplained_external_refunds(view, view.placed.total.currency)
 
 
 def refunds_due(view: OrderView) -> Iterator[Money]:
@@ -205,8 +203,8 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
     """
     payment = view.payment
     placed = view.order.placed
-    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))  # the unused part of a prepayment
-    if placed is None or not (unshipped or has_credit(view)):
+    prepaid = payment.captured.get(fulfillment_id(view.order_id, 0))  # parcel 0 holds the unused part of a prepayment
+    if placed is None or not (prepaid or has_credit(view)):
         return
     if payment.has_open_dispute() or view.order.editing:
         return
@@ -214,12 +212,12 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
     for currency in sorted({placed.total.currency, *captured_currencies}):
         if currency == placed.total.currency:
             credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
-            due = cancellation_refund(view, unshipped.amount if unshipped else 0, credit) + unapplied_surcharges(view)
+            due = cancellation_refund(view, prepaid.amount if prepaid else 0, credit) + unapplied_surcharges(view)
         else:
             # Money in another currency pays for no goods, so all of it is due that has not gone back yet.
             due = payment.captured_externally(currency) - payment.returned_credit(currency)
             due -= unexplained_external_refunds(view, currency)
-        due -= sum(
+        due -= sum(  # the automatic refunds that are already approved
             share.amount.amount
             for number, _, share in payment.shares()
             if share.amount.currency == currency and payment.refunds[number].automatic

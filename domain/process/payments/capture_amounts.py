@@ -25,7 +25,7 @@ def outstanding_value(view: OrderView) -> Money:
     for number, parcel in view.fulfillments.items():
         if view.payment.is_paid(fulfillment_id(view.order_id, number)):
             paid += by_line(parcel.units)
-        elif not parcel.stood_down:
+        elif not parcel.stood_down:  # not cancelled
             outstanding += by_line(parcel.units)
     return _less_credit(view, paid, outstanding)
 
@@ -144,12 +144,12 @@ def units_not_cancelled(view: OrderView, cancelling: Sequence[Units] = ()) -> Co
     return kept
 
 
-def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[int]) -> Money:
-    """Return the amount that `units` add to the units already captured."""
+def _incremental_value(view: OrderView, base: Counter[int], units: Counter[int]) -> Money:
+    """Return how much more the gateway collects for `base` and `units` together than for `base` alone."""
     placed = view.order.placed
     if placed is None:
         raise ValueError(f"{view.order_id}: there is no such order")
-    amount = _gateway_total(placed, captured + units) - _gateway_total(placed, captured)
+    amount = _gateway_total(placed, base + units) - _gateway_total(placed, base)
     return Money(amount=amount, currency=placed.total.currency)
 
 

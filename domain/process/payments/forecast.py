@@ -1,6 +1,7 @@
 """Predict how shipping or cancelling goods would affect a payment: the amounts to charge, void and refund.
 
-Amounts are in minor currency units, such as cents.
+Amounts are in minor units. Two kinds of money pay for goods without a further charge: a "prepayment", which the shop's
+checkout captured, and "credit", which was captured directly at the payment provider or for an edit.
 """
 
 from dataclasses import dataclass
@@ -46,7 +47,7 @@ def funding(view: OrderView, value: int) -> Funding:
 def to_release(view: OrderView, value: int) -> int:
     """Return the part of the authorization that is voided if only goods worth `value` remain."""
     payment = view.payment
-    if payment.taken or payment.closed_by_capture:
+    if payment.taken or payment.closed_by_capture:  # it is a prepayment, or a capture has already released the rest
         return 0
     return max(0, payment.remainder() - to_charge(view, value))
 
@@ -54,16 +55,17 @@ def to_release(view: OrderView, value: int) -> int:
 def to_refund(view: OrderView, value: int) -> int:
     """Return what `balance.refunds_due` will yield in the order's currency if only goods worth `value` remain."""
     still_to_pay = value - value_paid(view).amount
-    credit = unused_credit(view) - still_to_pay  # if negative, the prepayment covers the rest
-    prepaid = max(0, view.payment.prepaid_remainder() + min(0, credit))
-    return max(0, min(cancellation_refund(view, prepaid, credit), balance(view).kept))
+    credit_left = unused_credit(view) - still_to_pay  # if negative, the prepayment covers the rest
+    prepayment_left = max(0, view.payment.prepaid_remainder() + min(0, credit_left))
+    return max(0, min(cancellation_refund(view, prepayment_left, credit_left), balance(view).kept))
 
 
 def _shortfall(view: OrderView, value: int) -> int:
     """Return how much of goods worth `value` would stay unpaid, because the customer got that money back."""
-    promised = max(0, failed_external_refunds(view))  # the shop owes it, or has paid it another way
-    taken_back = unexplained_external_refunds(view, value_paid(view).currency) + promised
+    failed_refunds = max(0, failed_external_refunds(view))  # the shop owes them, or has paid them another way
+    taken_back = unexplained_external_refunds(view, view.placed.total.currency) + failed_refunds
     if not taken_back:
         return 0
-    kept = balance(view).kept - promised - view.process.settled.get("overpayment", 0)
+    repaid_overpayment = view.process.settled.get("overpayment", 0)
+    kept = balance(view).kept - failed_refunds - repaid_overpayment
     return max(0, min(taken_back, value - to_charge(view, value) - kept))

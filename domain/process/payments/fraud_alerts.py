@@ -1,6 +1,7 @@
 """Stop an order's goods and captures while the payment provider suspects fraud.
 
-Reviews and warnings have their own named holds, so that an approval cannot end a hold with another cause.
+An alert is the provider's manual review or the card issuer's warning, and its `outcome` is empty while it is open. Each
+kind has its own named hold, so that an approval cannot end a hold with another cause.
 """
 
 from collections.abc import Iterator, Sequence
@@ -67,4 +68,4 @@ def _is_capture_in_review(view: OrderView) -> bool:
         (alert.payment, alert.kind, alert.outcome) == (payment.reference, "review", "")
         for alert in payment.fraud_alerts.values()
     )
-    return in_review and payment.holds_money() and not payment.taken
+    return in_review and payment.holds_money() and not payment.taken  # `taken`: the checkout has already captured it

@@ -32,12 +32,13 @@ def reason_to_confirm(view: OrderView, job: LocalJobKey) -> str:
     """Return why an operator must confirm the job by retrying it, or an empty string."""
     recovery = view.process.recovery
     step, _, ordinal = job
-    if job in recovery.unconfirmed:
+    if job in recovery.unconfirmed:  # the recovery check has already asked for a confirmation
         return recovery.unconfirmed[job]
     if step is not Step.REFUND or job in recovery.confirmed or not view.payment.recovered_refunds:
         return ""
     number, _, share = view.payment.share_of(ordinal)
-    if share.tries or not _may_repeat_a_lost_request(view, view.payment.refunds[number]):
+    was_sent = share.tries > 0
+    if was_sent or not _may_repeat_a_lost_request(view, view.payment.refunds[number]):
         return ""
     return "the gateway had already refunded the same amount, possibly for the same request"
 
@@ -45,7 +46,8 @@ def reason_to_confirm(view: OrderView, job: LocalJobKey) -> str:
 def _may_repeat_a_lost_request(view: OrderView, refund: Refund) -> bool:
     """Return whether a refund was requested soon after a restore, for an amount that was refunded without a digest."""
     restored_at = view.process.recovery.restored_at
-    if refund.request_digest in {"", NO_KEY} or not (restored_at and refund.approved_at):
+    has_digest = refund.request_digest not in {"", NO_KEY}
+    if not (has_digest and restored_at and refund.approved_at):
         return False
     if refund.approved_at > restored_at + RESUBMISSION_PERIOD:
         return False
@@ -56,6 +58,7 @@ def _may_repeat_a_lost_request(view: OrderView, refund: Refund) -> bool:
 
 
 def _recovered_amounts(view: OrderView, request_digest: str) -> list[int]:
+    """Return the amounts of the lost refunds that the gateway has with this digest. An empty one means it kept none."""
     payment = view.payment
     references = [reference for reference, digest in payment.recovered_refunds.items() if digest == request_digest]
     return [payment.external_refunds[reference].amount.amount for reference in references]

@@ -1,6 +1,11 @@
-"""The needs-attention items for money that the shop owes a customer, and the advice on how to pay it only once."""
+"""The needs-attention items for money that the shop owes a customer, and the advice on how to pay it only once.
 
-from collections.abc import Iterator, Sequence
+Besides a failed refund of Orderwright's own, there are three debts: an `overpayment`, an `external_refund` that was
+made directly at the payment provider and failed, and `outside` money, which was not paid through the gateway.
+`process.settled` holds what is recorded as repaid of each. `last_read` is the order in its connected shop, if any.
+"""
+
+from collections.abc import Iterator
 
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside_text import code_in_words
@@ -32,26 +37,27 @@ def money_owed(view: OrderView) -> list[Item]:
 
     cause = "to the customer, who paid more than the goods cost"
     advice = "Refund that amount, or pay it another way and record it as settled."
-    items += _debt(view, "overpayment", overpaid - beyond_failed, cause, advice)
+    items += _debt_item(view, "overpayment", overpaid - beyond_failed, cause, advice)
 
     cause = "to the customer: a refund made at the provider failed"
     advice = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
-    items += _debt(view, "external_refund", failed - beyond_overpaid, cause, advice)
+    items += _debt_item(view, "external_refund", failed - beyond_overpaid, cause, advice)
 
     read = view.process.shop.last_read
     if read and read.is_unpaid:  # the shop has received nothing that it could pay back
         return items
     payers = "the customer" if read else " / ".join(part.by for part in view.placed.settled)
-    outside = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
-    outside -= read.pending_refunds if read else 0
-    items += _debt(view, "outside", outside, f"to {payers} after a cancellation or refund", _outside_advice(view))
+    approved_refunds = non_gateway_refunds.refunded(view)
+    outside = non_gateway_refunds.unused(view) + approved_refunds
+    outside -= read.pending_refunds if read else 0  # the shop is already paying these
+    items += _debt_item(view, "outside", outside, f"to {payers} after a cancellation or refund", _outside_advice(view))
     return items
 
 
 def _outside_advice(view: OrderView) -> str:
     """Return how to pay back money that was not paid through the gateway. A shop may have refunded some of it."""
     shop = view.process.shop
-    if view.process.shop_changes:
+    if view.process.shop_changes:  # changes that were reported for the order, which the debt may not reflect
         return "The order changed in the shop, so check there whether a refund is still due. Then record it as settled."
     if not shop.last_read:
         return "Refund or credit it there, then record it as settled."
@@ -60,14 +66,16 @@ def _outside_advice(view: OrderView) -> str:
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
     refunded = format_money(view.money(shop.refunded))
-    lowered = format_money(view.money(shop.last_read.unrefundable))
+    lowered = format_money(view.money(shop.last_read.unrefundable))  # some shops refund only up to their current total
+    # `explained` is the part of the repaid debt that the shop's own refunds have paid.
+    repaid_outside_shop = max(0, view.process.settled.get("outside", 0) - shop.last_read.explained)
     advice = (
         f"Refund it in the shop, which has refunded {refunded} so far, and enter the quantities of the goods that it "
         "still lists. If you pay another way, record it as settled."
     )
     if any(conflict.is_shipped for conflict in shop.conflicts):
         advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
-    elif shop.last_read.unrefundable > max(0, view.process.settled.get("outside", 0) - shop.last_read.explained):
+    elif shop.last_read.unrefundable > repaid_outside_shop:
         advice = (
             f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
             "or by transfer. Refund any rest in the shop, then record it as settled."
@@ -84,10 +92,10 @@ def _outside_advice(view: OrderView) -> str:
 def _refunds_may_be_unrecorded(view: OrderView) -> bool:
     """Return whether the connector postpones the shop's refunds, because the order's lines are not final."""
     read = view.process.shop.last_read
-    return bool(read and read.reason and can_still_ship(view))
+    return bool(read and read.reason and can_still_ship(view))  # `reason` says why the order must wait
 
 
-def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> Iterator[Item]:
+def _debt_item(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> Iterator[Item]:
     """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
     amount = view.money(total - view.process.settled.get(debt, 0))
     if amount.amount <= 0:
@@ -97,7 +105,7 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> I
     if debt == "outside":
         is_certain = not (view.process.shop_changes or view.process.shop.conflicts or _refunds_may_be_unrecorded(view))
     else:
-        is_certain = debt == "overpayment" or not view.payment.taken_back()
+        is_certain = debt == "overpayment" or not view.payment.taken_back()  # the total of the lost disputes
     settle = Action(ActionName.SETTLE, view.order_id, item=key, amount=amount if is_certain else None)
     actions: tuple[Action, ...] = (settle,)
     if debt == "overpayment":
@@ -137,11 +145,11 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
         ]
         if not codes:
             continue
-        if any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
-            yield _unconfirmed_refund(view, number, [share.amount for share in owed.values()])
-            continue
         first, *others = [share.amount for share in owed.values()]
         unpaid = sum(others, first)
+        if any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
+            yield _unconfirmed_refund(view, number, unpaid)
+            continue
         replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
         amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
         cause = f"refund {number} failed ({codes[0]})"
@@ -167,8 +175,7 @@ def _awaits_confirmation(view: OrderView, parcel: str, share: Share) -> bool:
     return bool(reason_to_confirm(view, (Step.REFUND, fulfillment_number(parcel), share.ordinal)))
 
 
-def _unconfirmed_refund(view: OrderView, number: int, unpaid: Sequence[Money]) -> Item:
-    amount = sum(unpaid[1:], unpaid[0])
+def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:
     return Item(
         kind=Kind.MONEY_OWED,
         key=f"refund-{number}",

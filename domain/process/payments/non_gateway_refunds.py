@@ -1,8 +1,7 @@
 """Calculate the refund due for a payment that was made outside the payment gateway, such as by gift card.
 
-If a customer paid by both credit card and gift card, refunds and cancellations apply to the credit card first. If the
-refund exceeds the credit card payment, an operator must manually refund the excess to the gift card. Amounts are in
-minor currency units, such as cents.
+`placed.settled` lists these "outside payments". Refunds and cancellations apply to the gateway's payment first, and an
+operator must pay back any excess manually. Amounts are in minor units.
 """
 
 from collections import Counter
@@ -12,7 +11,7 @@ from orderwright.domain.process.payments.capture_amounts import gross_value, pai
 
 
 def refunded(view: OrderView) -> int:
-    """Return the total of the refunds approved against the outside payment."""
+    """Return the total of the refunds approved against the outside payment, whether or not they have been paid."""
     return sum(refund.amount.amount for refund in view.process.outside_refunds)
 
 

@@ -1,7 +1,9 @@
 """The steps that assess an order's fraud risk and that authorize, capture and void its payment.
 
-The payment steps record an event before they call the payment gateway. On a retry, the worker first asks the gateway
-for the result of the earlier call. The gateway rejects an amount of zero, so the steps skip the call for that amount.
+A payment step records its call as `payment.open` before it sends it, and a retry first looks up that call's result. The
+gateway rejects an amount of zero, so the steps skip that call. `payment.taken` marks a "prepayment", which the checkout
+has already captured. `drawn_on` means that some of the authorization is captured, `one_capture` that its first capture
+releases the rest, and `one_use` that the payment method cannot be authorized again.
 """
 
 from collections.abc import Sequence
@@ -69,10 +71,10 @@ def conclude_risk(view: OrderView, key: JobKey, response: outside.Answer, contex
         decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
     )
     holds = [] if response.decision == "reject" else _new_rule_holds(view, context)
-    if any((hold.name or HoldReason.BUSINESS_RULE) in view.order.holds for hold in holds):
+    reason = HoldReason.BUSINESS_RULE
+    if any((hold.name or reason) in view.order.holds for hold in holds):  # an unnamed hold is listed under its reason
         return StepResult()  # an operator has just placed such a hold; this step runs again after its release
     changes = on_order(view, command)
-    reason = HoldReason.BUSINESS_RULE
     for hold in holds:
         held = after(view, changes)
         name = hold.name or generated_name(held.order, reason)
@@ -192,7 +194,11 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
 
 
 def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
-    """Return whether a decline cancels the order. See `_after_decline`."""
+    """Return whether a decline cancels the order.
+
+    A hard decline does if no authorization has succeeded. Otherwise the customer can supply another payment method,
+    unless the shop chose `cancel_unpaid`, the method was single-use, and all shipped goods are paid.
+    """
     if view.payment.authorized is None:
         return response.hard
     return context.policy.cancel_unpaid and view.payment.one_use and not view.has_unpaid_shipment()
@@ -201,21 +207,17 @@ def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: 
 def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: Context) -> Changes:
     """Cancel the order or put it on hold after a declined authorization.
 
-    A hard decline cancels only if it was the first authorization; a customer who has been waiting for goods can supply
-    another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid,
-    or if the customer completed a checkout that gave no verifiable payment.
+    The hold never expires if shipped goods are unpaid, or if a completed checkout gave no verifiable payment.
     """
     note = f"payment declined ({response.code})"
     now = context.now
-    if response.available is not None:
+    if response.available is not None:  # the checkout has authorized another amount
         note += f": {format_money(response.available)} authorized, {format_money(capture_amounts.outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
     is_checkout_completed = response.code in {*outside.UNVERIFIED, outside.NOTHING_PAID}
     until = None if is_checkout_completed or view.has_unpaid_shipment() else now + context.policy.payment_answer
-    return on_order(
-        view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
-    )
+    return on_order(view, PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until))
 
 
 def expires_too_soon(view: OrderView, context: Context) -> bool:
@@ -249,12 +251,12 @@ def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
 
 def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
     """Return a delay that grows with the age of the pending payment operation, which can take days."""
-    started_at = view.payment.open.started_at if view.payment.open else context.now
+    started_at = _pending_since(view) or context.now
     return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
 
 
 def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Capture a parcel's value, or repeat the pending capture. A prepaid or free parcel needs no call."""
+    """Capture the value of parcel `key.part`, or repeat the pending capture. A prepaid or free parcel needs no call."""
     parcel_id = fulfillment_id(key.order_id, key.part)
     pending = view.payment.open
     if pending and pending.amount:
@@ -289,11 +291,11 @@ def begin_capture(view: OrderView, key: JobKey, context: Context) -> StepResult:
 
 
 def _capture_allowance(view: OrderView) -> Money:
-    """Return the limit for all captures. A refunded prepayment is recorded as a capture, but paid for no goods."""
-    refunded = view.payment.captured.get(fulfillment_id(view.order_id, 0))
+    """Return the limit for all captures: the shipped goods, and the unused prepayment that is recorded as parcel 0."""
+    unused_prepayment = view.payment.captured.get(fulfillment_id(view.order_id, 0))
     allowance = capture_amounts.value_handed_over(view)
-    if refunded:
-        allowance += refunded
+    if unused_prepayment:
+        allowance += unused_prepayment
     if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
         return Money(amount=max(allowance.amount, view.payment.captured_total()), currency=allowance.currency)
     return allowance
@@ -362,9 +364,9 @@ def _expiry_note(view: OrderView, now: datetime) -> str:
 
 
 def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
-    """Return what the order does not need: a prepayment, the remainder of its authorization, or an unused payment."""
+    """Give back unneeded money: a prepayment, the remainder of the authorization, or an unused checkout payment."""
     payment = view.payment
-    if key.part == REFUND_APPROVAL:
+    if key.part == REFUND_APPROVAL:  # this job only approves the automatic refunds
         return StepResult(changes=_approve_due_refunds(view, context))
     if payment.prepaid_remainder():
         # The same job continues if an unused payment is to be voided next.
@@ -386,7 +388,7 @@ def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is recorded as parcel 0."""
     remainder = view.money(view.payment.remainder())
     placeholder_id = fulfillment_id(view.order_id, 0)
-    captured = payments.StartCapture(
+    start = payments.StartCapture(
         fulfillment_id=placeholder_id,
         amount=remainder,
         allowance=view.payment.authorized or remainder,
@@ -396,7 +398,7 @@ def _refund_unshipped(view: OrderView, context: Context) -> Changes:
         fulfillment_id=placeholder_id, reference=view.payment.taken, amount=remainder, at=context.now
     )
     stream = payment_stream(view.order_id)
-    events = payments.DECIDER.decide_all([captured, record], view.payment)
+    events = payments.DECIDER.decide_all([start, record], view.payment)
     return ((stream, tuple(events)), *_approve_due_refunds(extend(view, stream, events), context))
 
 

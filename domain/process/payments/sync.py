@@ -1,6 +1,6 @@
-"""Record payment changes that the payment provider reports, such as a dispute or a refund.
+"""Record the payment changes that the provider reports, such as a dispute or a refund, and place or release holds.
 
-A change can put the order on hold or release the order from a hold.
+A "token" is the ID under which the shop submitted a payment, and a "reference" is the provider's ID of that payment.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -52,22 +52,23 @@ def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool
     """Return whether a provider event needs no sync, because it reports the checkout or one of our own operations.
 
     The event says that the payment `reference` has captured `captured` minor units, and whether it is `closed` to
-    further captures. It is news if that is more than Orderwright has recorded, or if the order still needs the payment.
+    further captures. It needs a sync if that is more than is recorded, or if a payment closed that the order needs.
     """
     payment = view.payment
-    if reference not in payment.accepted:
+    if reference not in payment.accepted:  # it is none of the order's successful authorizations
         # The first authorization or hold reads the payment anyway, but only that of the current token.
         already_read = payment.authorizations or payment.synced_at
         return not (already_read or view.order.holds or view.order.former_tokens) and view.has_unshipped_goods()
     expected_open = reference == payment.reference and payment.holds_money()
-    ended_early = closed and expected_open and not (payment.taken or payment.closed_by_capture)
+    is_closed_as_planned = payment.taken or payment.closed_by_capture  # by the checkout's capture, or by our final one
+    ended_early = closed and expected_open and not is_closed_as_planned
     return captured <= payment.captured_on(reference) and not ended_early
 
 
 def reverses_payment(payment: payments.Payment, event: object) -> bool:
     """Return whether the event is an open or lost dispute, a refund at the provider or an unapproved fraud alert.
 
-    `payment` includes the event.
+    `payment` includes the event. The refund of a payment that the order rejected for its wrong amount does not count.
     """
     match event:
         case payments.FraudAlertOpened(reference=reference):
@@ -113,13 +114,13 @@ def _is_being_charged(view: OrderView, token: str, state: PaymentState) -> bool:
 def _payments_of_edits(view: OrderView, states: Mapping[str, PaymentState]) -> set[str]:
     """Return the references of the payments that were made for edits."""
     tokens = {edit.request.token for edit in view.order.edits}
-    named = {state.reference for token, state in states.items() if token in tokens}
-    own = {state.reference for token, state in states.items() if token in view.order.payment_tokens()}
-    return (named - own) | {item.reference for item in view.payment.surcharges.values() if item.reference}
+    of_edits = {state.reference for token, state in states.items() if token in tokens}
+    of_order = {state.reference for token, state in states.items() if token in view.order.payment_tokens()}
+    return (of_edits - of_order) | {item.reference for item in view.payment.surcharges.values() if item.reference}
 
 
 def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Iterator[payments.UnusedPayment]:
-    """Yield the payments that the order has not accepted and that hold money, or still may."""
+    """Yield the payments that the order has not accepted, if they are authorized or the customer can still pay."""
     for token, state in states.items():
         if state.reference not in view.payment.accepted and (state.capturable or state.awaiting_customer):
             amount = Money(amount=state.capturable, currency=state.captured.currency)
@@ -147,10 +148,10 @@ def _holds(
     captured = Money(
         amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
     )
-    kept = captured.amount - view.payment.returned_credit(total.currency)
+    kept = captured.amount - view.payment.returned_credit(total.currency)  # less the refunds of rejected payments
     # Edits have payments of their own, so compare the other payments with the total before the edits.
     is_overpaid = kept - sum(map(view.payment.captured_on, of_edits)) > value_ordered(view, original=True).amount
-    unapplied = [
+    of_pending_edits = [
         item.reference
         for number, item in view.payment.surcharges.items()
         if item.status == "captured" and view.order.edits[number - 1].status == "pending"
@@ -164,8 +165,8 @@ def _holds(
                 yield HoldReason.AWAITING_PAYMENT, note
             case payments.CapturedExternally() if unshipped and is_overpaid:
                 yield HoldReason.PAYMENT_REVIEW, f"overpaid: {amounts}"
-            case payments.RefundedExternally() if event.payment in unapplied:
-                pass  # the edit is refused unless the rest covers it
+            case payments.RefundedExternally() if event.payment in of_pending_edits:
+                pass  # the edit is refused unless the rest of its payment covers it
             case payments.RefundedExternally(amount=amount) if unshipped and reverses_payment(view.payment, event):
                 note = f"{format_money(amount)} refunded at the provider, {format_money(total)} ordered"
                 yield HoldReason.PAYMENT_REVIEW, note

@@ -34,7 +34,7 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
     """Record the provider's states, unless the payment changed during the request. A missing payment is an error."""
     if not isinstance(response, outside.PaymentStates):
         raise unexpected_response(key, response)
-    if key.ordinal != sync_ordinal(view):
+    if key.ordinal != sync_ordinal(view):  # every payment event changes the ordinal
         return StepResult()
     current = view.payment.reference
     if view.payment.holds_money() and view.has_unshipped_goods() and current not in response.states:
@@ -55,7 +55,7 @@ def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
 def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | None:
     """Return a sync request if the job must not start without the provider's current state, otherwise None."""
     if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
-        return None
+        return None  # a job that `is_open` has already started its external call
     if key.step is Step.SHIP:
         # Unlike the other jobs, this one stays scheduled during a sync, so it must say when it continues.
         return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
@@ -86,13 +86,14 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
         case Step.AUTHORIZE:  # the customer may have paid since an earlier attempt, or with an earlier token
             return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
         case Step.EXPIRE:  # the customer may have paid since the decline, and then the order must not be cancelled
-            return key.part != AUTHORIZATION and payment.declined is not None
+            is_hold_timer = key.part != AUTHORIZATION
+            return is_hold_timer and payment.declined is not None
         case Step.VOID:  # staff who cancel an order may also have voided, captured or refunded its payment
             return bool(order.cancelled) and payment.remainder() > 0
         case Step.CLOSE:  # each of these can leave an unused checkout payment, which must be returned
             return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
-        case Step.SURCHARGE:
-            return key.ordinal == 1  # the amount depends on the money held
+        case Step.SURCHARGE:  # its first call is the authorization, whose amount depends on the money that is held
+            return key.ordinal == 1
         case _:
             return False
 
@@ -101,7 +102,7 @@ def _has_waited(view: OrderView, context: Context) -> bool:
     """Return whether the order was delayed after its authorization, so that the payment may have changed since."""
     order = view.order
     authorized_at = view.payment.authorized_at or context.now
-    if order.holds_placed or order.plans > 1 or view.placed.not_before:
+    if order.holds_placed or order.plans > 1 or view.placed.not_before:  # a hold, a second allocation, or a preorder
         return True
     return context.now - authorized_at > MAX_AUTHORIZATION_AGE
 
@@ -114,5 +115,5 @@ def _references(view: OrderView, context: Context) -> tuple[str, ...]:
 
 
 def _edit_tokens(view: OrderView, policy: Policy) -> list[str]:
-    """Return the tokens of the edits that name a checkout payment."""
+    """Return the tokens of the edits that name a checkout payment. `paid_before` lists the prefixes of such tokens."""
     return [edit.request.token for edit in view.order.edits if edit.request.token.startswith(policy.paid_before)]

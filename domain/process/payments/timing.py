@@ -1,4 +1,8 @@
-"""Decide when an order's payment is authorized and captured. The scheduling rules and the steps share these rules."""
+"""Decide when an order's payment is authorized and captured. The scheduling rules and the steps share these rules.
+
+A token that starts with a prefix in `policy.paid_before` names a "checkout payment", which the shop's checkout has
+already authorized or captured. The fields of `view.payment` are described in `domain/payment/state.py`.
+"""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -27,7 +31,7 @@ def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
 def release_date(view: OrderView) -> datetime | None:
     """Return a preorder's release date, or None if the events show that it has passed."""
     placed = view.order.placed
-    if placed is None or placed.not_before is None or view.order.plans:
+    if placed is None or placed.not_before is None or view.order.plans:  # `plans` counts the stock allocations
         return None
     return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
@@ -35,7 +39,8 @@ def release_date(view: OrderView) -> datetime | None:
 def ended_unseen(view: OrderView, policy: Policy) -> bool:
     """Return whether the order was fully cancelled before its checkout payment was looked up."""
     order = view.order
-    if view.payment.authorizations or order.assignments or order.to_plan() or order.placed is None:
+    has_goods = order.assignments or order.to_plan()  # in parcels, or still to be allocated
+    if view.payment.authorizations or has_goods or order.placed is None:
         return False
     return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
 
@@ -59,7 +64,7 @@ def to_capture(view: OrderView) -> Iterator[int]:
         if payment.lapsed and payment.remainder() == 0:
             continue  # shipped while the authorization was being replaced
         if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
-            continue  # units that left unplanned wait for the new authorization
+            continue  # surplus that was `accepted` as a shipment waits for the new authorization
         yield number
 
 

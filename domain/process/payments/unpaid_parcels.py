@@ -45,11 +45,11 @@ def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Chang
 
 def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, now: datetime) -> Changes:
     """Mark the unpaid parcels as paid elsewhere or written off. Raises `CommandRefused` if no payment failed."""
-    if not unpaid_parcel_numbers(view) and not view.payment.settled:
+    if not unpaid_parcel_numbers(view) and not view.payment.settled:  # repeating a settlement is no error
         raise CommandRefused(_NO_UNPAID_PARCELS)
     changes: Changes = ()
     for number in unpaid_parcel_numbers(view):
-        settled = payments.SettleParcel(
+        command = payments.SettleParcel(
             fulfillment_id=fulfillment_id(view.order_id, number),
             amount=parcel_value(view, number),
             how=how,
@@ -57,7 +57,7 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
             note=note,
             at=now,
         )
-        settlement = on_payment(view, settled)
+        settlement = on_payment(view, command)
         view = after(view, settlement)
         changes += settlement
     return changes + _release_payment_hold(view, by, note, now)
@@ -66,12 +66,13 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
 def repaid_advance(before: OrderView, accepted: OrderView, due: Money) -> int:
     """Return the money that the customer paid in advance for cancelled goods that shipped anyway, and has got back.
 
-    `due` treats that money as paid. `before` and `accepted` are the order without and with the goods as a shipment.
+    `before` and `accepted` are the order without and with the goods as a shipment. `due` is the amount to collect for
+    them, which treats that money as still paid.
     """
     non_gateway = non_gateway_refunds.repaid_unused(before) - non_gateway_refunds.repaid_unused(accepted)
     deducted_from_due = value_handed_over(accepted).amount - value_handed_over(before).amount - due.amount
     money = balance(before)
-    paid_back = money.received - money.kept + repaid(before)
+    paid_back = money.received - money.kept + repaid(before)  # by refunds and lost disputes, or manually
     return non_gateway + max(0, min(deducted_from_due, paid_back))
 
 
