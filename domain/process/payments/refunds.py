@@ -60,14 +60,8 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     placed = view.placed
     is_itemized = bool(lines or shipping)
     _refuse_if_replaced(view, everything=amount is None and not is_itemized)
-    if amount is not None and is_itemized:
-        raise CommandRefused(
-            "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
-            field="amount",
-        )
-    if amount is not None and amount % placed.amount_step:
-        step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
-        raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
+    if amount is not None:
+        _validate_amount(placed, amount, is_itemized=is_itemized)
     units = _validate_units(view, placed, lines)
     shipping_amount = refundable_shipping(view) if shipping else 0
     owed = 0  # the part that an operator must refund outside the gateway
@@ -85,15 +79,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         amount -= already_paid
     if already_paid and amount + owed <= 0:
         return ()
-    # `PromiseRefund` refuses an amount above `most_refundable`, with its own explanation.
-    if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
-        limit = Money(amount=refund_limit(view), currency=placed.total.currency)
-        raise CommandRefused(
-            f"cannot refund this amount: the maximum is {format_money(limit)}. Money that the customer already "
-            "got back cannot be refunded again. Money paid for unshipped goods is refunded only when you cancel "
-            "those goods",
-            field="amount",
-        )
+    _refuse_above_limit(view, amount)
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,
@@ -118,6 +104,29 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     )
     gateway_part = on_payment(view, command) if amount else ()
     return (*gateway_part, (process_stream(view.order_id), (remainder,)))
+
+
+def _validate_amount(placed: OrderPlaced, amount: int, *, is_itemized: bool) -> None:
+    if is_itemized:
+        raise CommandRefused(
+            "specify either an amount to refund or the items to refund (order lines, shipping), but not both",
+            field="amount",
+        )
+    if amount % placed.amount_step:
+        step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
+        raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
+
+
+def _refuse_above_limit(view: OrderView, amount: int) -> None:
+    """Refuse an amount that the payment covers but the order does not allow. `PromiseRefund` refuses a higher one."""
+    limit = Money(amount=refund_limit(view), currency=view.placed.total.currency)
+    if limit.amount < amount <= view.payment.most_refundable(limit.currency):
+        raise CommandRefused(
+            f"cannot refund this amount: the maximum is {format_money(limit)}. Money that the customer already "
+            "got back cannot be refunded again. Money paid for unshipped goods is refunded only when you cancel "
+            "those goods",
+            field="amount",
+        )
 
 
 def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
