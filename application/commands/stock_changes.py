@@ -194,10 +194,9 @@ class StockLoss:
 
     def _plan(self, stock: stocks.Stock) -> _LossPlan:
         """Read orders, newest first, until those that have not progressed at all cover the shortage."""
-        parcels = list(stock.allocations)
         uncovered = losses.shortage_of(stock, self._adjust)
-        progress = self._progress(parcels[:PAGE_SIZE])  # if any parcel is packed, one of the oldest is
-        for page in batches(reversed(parcels), PAGE_SIZE):
+        progress: dict[str, losses.Progress] = {}
+        for page in batches(reversed(list(stock.allocations)), PAGE_SIZE):
             if uncovered <= 0:
                 break
             progress |= self._progress(page)
@@ -208,8 +207,15 @@ class StockLoss:
                 f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
                 field="quantity",
             )
-        uncounted = {name: state for name, state in progress.items() if name not in self._stock_plan.counted_parcels}
-        return _LossPlan(lost, losses.parcel_missed_by_count(stock, self._adjust, uncounted, lost))
+        return _LossPlan(lost, self._missed_parcel(stock, lost))
+
+    def _missed_parcel(self, stock: stocks.Stock, lost: Mapping[str, int]) -> str | None:
+        """Read orders until one has a parcel that a count may have missed. Staff usually pack the oldest first."""
+        uncounted = [name for name in stock.allocations if name not in self._stock_plan.counted_parcels]
+        for page in batches(uncounted, PAGE_SIZE):
+            if missed := losses.parcel_missed_by_count(stock, self._adjust, self._progress(page), lost):
+                return missed
+        return None
 
     def _streams(self, plan: _LossPlan) -> list[str]:
         """Return the stream of the loss, and those of the other components of the bundles that become incomplete."""

@@ -88,11 +88,11 @@ def parcel_missed_by_count(
     stock: Stock, loss: Adjust, progress: Mapping[str, Progress], removed: Mapping[str, int]
 ) -> str | None:
     """Return a parcel that keeps its units and may be packed. When it ships, they could be deducted a second time."""
-    for parcel_id, quantity in stock.allocations.items():
+    for parcel_id, parcel_progress in progress.items():
         lost = removed.get(parcel_id, 0)
         # If the parcel loses all its units or bears the whole loss, the check from `short_pick` is enough.
-        is_covered = lost in {quantity, -loss.quantity}
-        if parcel_id in progress and progress[parcel_id].may_be_packed() and not is_covered:
+        is_covered = lost in {stock.allocations[parcel_id], -loss.quantity}
+        if parcel_progress.may_be_packed() and not is_covered:
             return parcel_id
     return None
 

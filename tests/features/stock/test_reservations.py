@@ -15,6 +15,7 @@ from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.domain.process import Policy
+from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.values import OrderLine
@@ -171,19 +172,27 @@ def test_a_pickup_gets_the_units_of_an_older_bundle_that_has_become_complete_at_
     assert shop.served("bundle", "pickup") == ["pickup"]
 
 
-def test_a_write_off_reads_only_the_oldest_orders_and_the_newest_ones_that_cover_it(shop, monkeypatch):
+@pytest.mark.parametrize(
+    ("being_picked", "expected_reads"),
+    [("first", ["fourth", "first"]), ("second", ["fourth", "first", "second"])],
+)
+def test_a_write_off_reads_orders_until_they_cover_it_and_one_may_be_packed(
+    shop, monkeypatch, being_picked, expected_reads
+):
     monkeypatch.setattr(stock_changes, "PAGE_SIZE", 1)
     allocator = separate_worker(shop, frozenset({Step.RISK, Step.AUTHORIZE, Step.ALLOCATE}))
-    shop.receive("cup", 3)
-    for order_id in ("oldest", "middle", "newest"):
+    worker = separate_worker(shop)
+    shop.receive("cup", 4)
+    for order_id in ("first", "second", "third", "fourth"):
         shop.place_lines(order_id, CUP)
-        run(shop, allocator, order_id)
+        run(shop, worker if order_id == being_picked else allocator, order_id)
     read_views = Mock(wraps=stock_changes.read_views)
     monkeypatch.setattr(stock_changes, "read_views", read_views)
     result = shop.handler.execute(c.AdjustStock("north", "cup", -1, reason="broken"), actor="staff")
-    assert result.effect.other_orders == ("newest",)
-    assert [call.args[1] for call in read_views.call_args_list] == [["oldest"], ["newest"]]
-    shop.workers.append(allocator)
+    assert result.effect.other_orders == ("fourth",)
+    assert [item.kind for item in order_items(shop.view(being_picked))] == ["stock_check"]
+    assert [call.args[1] for call in read_views.call_args_list] == [[order_id] for order_id in expected_reads]
+    shop.workers += [allocator, worker]
 
 
 def test_a_hold_keeps_a_backorder_limited_to_the_warehouses_that_may_ship_it():
