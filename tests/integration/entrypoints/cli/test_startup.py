@@ -48,17 +48,16 @@ def test_orders_show_imports_nothing_that_only_other_commands_need(shop, databas
     assert set(UNUSED) & set(modules.split()) == set()
 
 
-def test_other_commands_start_with_few_garbage_collections_and_keep_optional_packages(shop, database):
+def test_other_commands_start_with_few_garbage_collections_and_without_rich_but_keep_pydantic_plugins(shop, database):
     shop.place("A")
     code = """
-import gc, os
+import gc, os, sys
 from orderwright.entrypoints.cli import main
 def collections(): return sum(generation["collections"] for generation in gc.get_stats())
 before = collections()
 try: main()
 finally:
-    import structlog
-    print(collections() - before, "PYDANTIC_DISABLE_PLUGINS" in os.environ, structlog.dev.rich is None)
+    print(collections() - before, "PYDANTIC_DISABLE_PLUGINS" in os.environ, "rich.console" in sys.modules)
 """
     environment = os.environ | {"DATABASE_URL": database}
     environment.pop("PYDANTIC_DISABLE_PLUGINS", None)
