@@ -50,6 +50,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
         is_before_shipping = can_still_ship(draft.view) or (order.status in ACTIVE and unreported_units(draft, order))
         if new_refund.amount > itemized and is_before_shipping:
             draft.conflict(f"{cause}, but the refund does not say for which goods", is_payment_in_doubt=True)
+    _check_earlier_refunds(draft, order)
 
 
 def follow_payment(draft: Draft, order: OrderSnapshot) -> None:
@@ -98,6 +99,20 @@ def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
     elif deleted < draft.last_read.deleted_refunds and can_still_ship(draft.view):
         draft.conflict(f"the shop has refunded {total} in total, after a refund was deleted", is_payment_in_doubt=True)
     draft.update_read(deleted_refunds=deleted)
+
+
+def _check_earlier_refunds(draft: Draft, order: OrderSnapshot) -> None:
+    """Hold the unshipped goods once if a recorded refund turns out to name no units."""
+    recorded = draft.view.process.shop
+    is_in_doubt = _wrongly_itemized(draft, order) and recorded.unexplained_refunds() and can_still_ship(draft.view)
+    if is_in_doubt and not any(conflict.is_payment_in_doubt for conflict in recorded.conflicts):
+        draft.conflict("an earlier refund in the shop does not say for which goods", is_payment_in_doubt=True)
+
+
+def _wrongly_itemized(draft: Draft, order: OrderSnapshot) -> int:
+    """Return the amount that is recorded as itemized but names no units. Release 0.3.0 counted any refund in a line."""
+    recorded = draft.view.process.shop
+    return max(0, recorded.itemized - order.itemized) if order.refunded == recorded.refunded else 0
 
 
 def _may_repay_twice(draft: Draft, order: OrderSnapshot, new_refund: int) -> bool:
@@ -159,7 +174,8 @@ def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
     if unsettled > 0 and abs(unsettled - new_refund) <= _tolerance(view):  # it is for the debt, not the overpayment
         repaid = new_refund
 
-    for_unknown_goods = min(refunded - explained_before, recorded.refunded - recorded.itemized)
+    itemized = recorded.itemized - _wrongly_itemized(draft, order)
+    for_unknown_goods = min(refunded - explained_before, recorded.refunded - itemized)
     has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _tolerance(view)
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()

@@ -1,13 +1,16 @@
-"""Follow the upgrade guide's step for a shop that was connected under release 0.3.0."""
+"""Follow the upgrade guide's steps for a shop that was connected under release 0.3.0."""
 
 import json
 import shlex
 from contextlib import closing
 from datetime import UTC, datetime, timedelta
 
+import pytest
+
 from tests.kit.docs.page import Page
 from tests.kit.program import Program
 from tests.kit.servers.woocommerce import FakeWooCommerce
+from tests.kit.waiting import await_that
 from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
 
 GUIDE = Page("docs/operations/upgrade.md")
@@ -47,3 +50,44 @@ def test_the_check_lists_a_method_to_map_and_a_count_covers_earlier_counter_sale
         run(new, read_all_orders)
         assert shop.available("CUP") == 6  # the old sale is not deducted again, and one cup is ordered
         assert '"pick-up"' in run(new, f"orders show {order} --json").out
+
+
+@pytest.mark.night
+def test_a_sync_holds_the_orders_whose_changes_0_3_0_ignored(empty_database, simulator, tmp_path):
+    with closing(FakeWooCommerce(live=True)) as shop:
+        shop.add_product("CUP", stock=10)
+        shop.add_product("TEA", stock=10)
+        environment = {
+            "DATABASE_URL": empty_database,
+            "ORDERWRIGHT_GATEWAY_URL": simulator.url,
+            "ORDERWRIGHT_SHOPS": json.dumps({"main": shop.settings()}),
+        }
+        old = checkout_release(RELEASE_0_3_0, tmp_path / "old", environment)
+        new = Program(tmp_path, environment)
+        orders = {name: shop.checkout({"CUP": 1, "TEA": 1}) for name in ("note", "amount", "units", "unchanged")}
+        run(old, "migrate up")
+        run(old, f"shops sync main --since {datetime.now(UTC) - timedelta(days=1):%F}")
+        shop.change_note(orders["note"], "Leave it at the back door")
+        shop.refund(orders["amount"], {"TEA": 1}, with_quantities=False)
+        shop.refund(orders["units"], {"TEA": 1})
+        shop.advance(60)  # the connector reads an order again if its change is only seconds old
+        run(old, "shops sync main")
+
+        def conflicts():
+            shown = {name: run(new, f"orders show {order} --json").json() for name, order in orders.items()}
+            return [name for name, order in shown.items() for item in order["attention"] if "conflict" in item["item"]]
+
+        run(new, "migrate up")
+        run(new, "shops sync main")
+        assert conflicts() == []
+        sync = GUIDE.span("shops sync").replace("NAME", "main").replace("DATE", f"{datetime.now(UTC):%F}")
+        for _ in range(2):
+            run(new, sync)
+            assert conflicts() == ["note", "amount"]
+
+        run(new, f"orders cancel {orders['amount']} --line 2:1 --reason customer")
+        with new.running("worker"):
+            await_that(lambda: "LinesCancelled" in run(new, f"orders show {orders['amount']} --json").out, within_s=60)
+        run(new, "shops sync main")
+        items = run(new, f"orders show {orders['amount']} --json").json()["attention"]
+        assert "money_owed" not in {item["kind"] for item in items}  # the earlier refund has repaid the unit
