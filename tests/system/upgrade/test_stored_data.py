@@ -8,12 +8,17 @@ from typing import Any
 
 import pytest
 
+from tests.kit.checker.api import check_invariants, collect_evidence
+from tests.kit.checker.expect import Expect
+from tests.kit.docs.page import Page, run
+from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.simulator import Simulator
 from tests.kit.waiting import await_that
 from tests.system.upgrade.json_output import differences
 from tests.system.upgrade.releases import FIRST_RELEASE, checkout_release
 
+GUIDE = Page("docs/operations/upgrade.md")
 FOREIGN_ADDRESS = {
     "name": "Jürgen Łęcki",
     "street": "Weg 1",
@@ -70,14 +75,53 @@ def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str
     assert (resubmitted["already_known"], resubmitted["accepted"]) == (len(ORDERS), 0)
 
 
+def test_the_guide_encrypts_old_notes_and_ships_a_held_backorder(
+    environment: dict[str, str], simulator: Simulator, tmp_path: Path
+) -> None:
+    old = checkout_release(FIRST_RELEASE, tmp_path / "former", environment)
+    new = Program(tmp_path, environment)
+    dsn = environment["DATABASE_URL"]
+
+    def await_event(name: str, count: int) -> None:
+        await_that(lambda: len(execute(dsn, f"SELECT 1 FROM events WHERE type = '{name}'")) == count, within_s=60)
+
+    run(old, "migrate up")
+    assert old.call("submit", "-", stdin=b"\n".join([order_line(0), order_line(1)])).code == 0
+    with old.running("worker") as worker:
+        await_event("StockBackordered", 2)
+        run(old, "orders hold A-0 --note private-hold")
+        run(old, "orders hold A-1 --note private-hold")
+        run(old, "orders release A-1 --note private-release")
+        run(old, "orders cancel A-1 --reason customer --note private-cancellation")
+        await_event("OrderClosed", 1)
+        worker.stop()
+
+    run(new, GUIDE.span("migrate up"))
+    run(new, GUIDE.span("jobs rebuild"))
+    with new.running("worker"), new.running("relay"), new.running("projector"):
+        run(new, "projections wait --timeout 60")
+        run(new, GUIDE.span("orderwright customers encrypt"))
+        run(new, GUIDE.span("orderwright customers prune"))
+        assert execute(dsn, "SELECT type FROM events WHERE data::text LIKE '%private-%'") == []
+        assert "private-hold" in run(new, "orders show A-0").out
+
+        run(new, "orders release A-0")
+        run(new, "stock receive MAIN TEA 1 --delivery D-1")
+        await_event("OrderClosed", 2)
+        await_that(lambda: not execute(dsn, "SELECT 1 FROM step_runs"), within_s=60)
+        run(new, "projections wait --timeout 60")
+    verdict = check_invariants(collect_evidence(dsn, ledger=simulator.ledger), expect=Expect(all_closed=True))
+    assert verdict.valid is not False, verdict.as_text()  # no client history was recorded
+
+
 def test_first_release_example_still_submits_orders(database: str, tmp_path: Path) -> None:
     old = checkout_release(FIRST_RELEASE, tmp_path / "former", {})
     example = shutil.copy(old.source / "examples/submit_orders.py", tmp_path)
     program = Program(tmp_path, {"DATABASE_URL": database})
     for _ in range(2):
-        run = subprocess.run(
+        result = subprocess.run(
             [sys.executable, example], env=program.environment, capture_output=True, text=True, timeout=60, check=False
         )
-        assert (run.stdout, run.stderr) == ("SHOP-2026-000123\n", "")
+        assert (result.stdout, result.stderr) == ("SHOP-2026-000123\n", "")
     stored = program.call("work", "list", "--json").json()
     assert [run["order_id"] for run in stored] == ["SHOP-2026-000123"]
