@@ -1,8 +1,8 @@
 """Check that an order's parcels contain what the customer was charged for, and contain it once.
 
 A difference ends when staff have dealt with the units: by a return, by a refund of at least their price, or by
-dismissing the needs-attention item of units that were not charged. An edit that swaps a product appends a line, whose
-`replaces` is the number of the "submitted" line, which the order had when it was placed.
+dismissing the needs-attention item of units that were not charged or that replaced a download. An edit that swaps a
+product appends a line, whose `replaces` is the number of the "submitted" line, which the order had when it was placed.
 """
 
 from collections import Counter, defaultdict
@@ -50,7 +50,8 @@ def _charged_but_not_sent(view: OrderView, placed: OrderPlaced, stocked_skus: Co
         # If the order collected more than all its other goods cost, the customer has paid for these units.
         price_of_rest = placed.total.amount - line.amount * quantity // line.quantity
         is_charged = collected > price_of_rest or number in _charged(view)
-        if not (is_physical and is_charged):
+        is_dismissed = line.digital and f"download-{line.sku}" in view.process.dismissed
+        if is_dismissed or not (is_physical and is_charged):
             continue
         if units := _unresolved(view, [line], quantity):
             here = f"{units} x {decode_id(line.sku)} charged"

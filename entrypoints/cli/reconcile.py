@@ -130,7 +130,8 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
     For returns, the command checks that every restocked unit is in the stock ledger (`restock`), every replacement
     order exists (`replacement`), and every refund is on the order that the customer paid for (`return refund`).
 
-    `charged but in no parcel`: A closed order was charged for physical goods that no warehouse sent. Refund them.
+    `charged but in no parcel`: A closed order was charged for physical goods that no warehouse sent. Refund them, or
+    follow the order's needs-attention item.
 
     `shipped twice`, `charged twice`: More units were shipped or charged than were ordered. Take them back with a
     return, refund them, or dismiss the needs-attention item.

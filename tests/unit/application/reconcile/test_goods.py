@@ -68,6 +68,11 @@ def execute(shop, command):
             ("charged but in no parcel", "o1 line 2", "1 x book charged"),
             c.RefundOrder("o1", lines={2: 1}),
         ),
+        (
+            "download swapped for a book",
+            ("charged but in no parcel", "o1 line 2", "1 x book charged"),
+            c.DismissItem("o1", item="download-book", note="sent with a separate order"),
+        ),
         ("charged twice", ("charged twice", "o1 line 1", "2 x lamp charged"), c.RefundOrder("o1", amount=1000)),
         ("charged twice", ("charged twice", "o1 line 1", "2 x lamp charged"), c.CreateReturn("o1", lines={1: 1})),
         ("shipped twice", ("shipped twice", "o1 line 1", "2 x lamp shipped"), c.CreateReturn("o1", unbilled=True)),
