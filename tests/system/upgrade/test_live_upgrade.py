@@ -100,6 +100,7 @@ def test_old_workers_exit_and_new_workers_finish_their_orders(
         assert [role.process.wait(30) for role in exiting] == [1] * len(EXITING_ROLES)
         await_that(lambda: count_events(dsn, "OrderClosed") == ORDERS + 2, within_s=120)
         await_that(lambda: count(dsn, "SELECT count(*) FROM step_runs") == 0, lambda: remaining_runs(dsn))
+        assert program.call("projections", "wait", "--timeout", "60").code == 0
         assert [role.stop().code for role in (*surviving, *new_roles)] == [0] * 5
     assert [old.call(*arguments).code for arguments in (["worker"], ["submit", tmp_path / "o.jsonl"])] == [3, 3]
     verdict = check_invariants(collect_evidence(dsn, ledger=simulator.ledger), expect=Expect(all_closed=True))
