@@ -5,8 +5,12 @@ it needs: at its home, and then at the other warehouses that may ship it. An ord
 ahead of it leave. The result therefore does not depend on which order's job runs first. A bundle ships from one
 warehouse, so an order first reserves whole bundles wherever it finds them.
 
+For example, warehouses A and B have 2 and 3 units. An order that waits at A for 4 units reserves 2 at each, so the next
+order can allocate 1 at B. `available_to` calculates that, and `gainers` finds the orders to wake after a change.
+
 A queue can be very long, so the common cases are decided from its totals. `free` holds the unallocated units that no
-earlier order has reserved. An order is "limited" if its `only_at` lists the only warehouses that may ship it.
+earlier order has reserved. An order is "limited" if its `only_at` lists the only warehouses that may ship it. A `Ledger`
+holds one SKU's stock and backorders at one warehouse, and a `Recipe` lists the components ("parts") of a bundle.
 """
 
 from collections import Counter, defaultdict
@@ -83,26 +87,26 @@ class BackorderQueue:
         free = free_by_sku[self.sku]
         stocked = [warehouse for warehouse, units in free.items() if units]
         own_claim = next((stock.claim_of(order_id) for stock in stocks.values() if order_id in stock.backorders), None)
-        queued = order_id if own_claim else None
+        own_id = order_id if own_claim else None
         place = (own_claim.since or BEFORE_ALL) if own_claim else since
 
         # Where a bundle reserves its units depends on its other parts, so their queues count too.
         if len(stocked) > 1 and self._has_whole_bundle(free_by_sku):
-            return self._left_for_order(_merged_entries(queues), free_by_sku, queued, place)
+            return self._left_for_order(_merged_entries(queues), free_by_sku, own_id, place)
         # Each warehouse that has a queue has enough for all of it, and for this order.
         if all(not stock.backordered or stock.available() >= needed for stock in stocks.values()):
             return {warehouse: max(0, stock.available()) for warehouse, stock in stocks.items()}
         # If some orders are limited to certain warehouses, what is left depends on the sequence of the orders.
         totals = self._usable_totals(free)
         if len(totals) > 1 and any(total.only_at for total in totals):
-            return self._left_for_order(self.entries(), free_by_sku, queued, place)
+            return self._left_for_order(self.entries(), free_by_sku, own_id, place)
         # Otherwise sums are enough: those of the whole queue if that leaves enough, or else of the orders ahead.
-        left = _left_by(totals, free)
+        left = _left_by_totals(totals, free)
         if place is None or not totals or all(left[warehouse] >= needed for warehouse in stocked):
             return left
         kinds = {(total.home, total.only_at) for total in totals}
         ahead = [_Total(home, only_at, self._units_ahead(home, only_at, order_id, place)) for home, only_at in kinds]
-        return _left_by(ahead, free)
+        return _left_by_totals(ahead, free)
 
     def orders_behind_bundle(self, order_id: str, parts: Iterable["BackorderQueue"]) -> list[str]:
         """Return the orders behind this one that are limited to some warehouses, and that find units there.
@@ -133,14 +137,14 @@ class BackorderQueue:
         """
         if not self._may_have_gainers(changes, may_be_whole):
             return []
-        # Compare each order's share now with its share while the events are undone.
-        shares = list(self._shares())
+        # Compare what each order can get now with what it can get while the events are undone, then redo them.
+        now = list(self._obtainable())
         undone = {warehouse: self._ledgers[warehouse].rewind(count) for warehouse, count in changes.items()}
-        before = {entry.order_id: share for entry, share in self._shares()}
+        before = {entry.order_id: units for entry, units in self._obtainable()}
         for warehouse, events in undone.items():
             for event in events:
                 self._ledgers[warehouse].propose(event)
-        return [entry for entry, share in shares if _exceeds(share, before.get(entry.order_id, {}))]
+        return [entry for entry, units in now if _exceeds(units, before.get(entry.order_id, {}))]
 
     def _entries_at(self, home: str) -> Iterator[Entry]:
         stock = self._ledgers[home].stock()
@@ -166,25 +170,28 @@ class BackorderQueue:
         return totals
 
     def _left_for_order(
-        self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], queued: str | None, place: datetime | None
+        self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]], own_id: str | None, place: datetime | None
     ) -> dict[str, int]:
-        """Return what is left once the orders ahead of the order ID `queued`, or else of `place`, have reserved."""
+        """Return what the orders ahead leave. Without `own_id` the order is not queued, and would join at `place`."""
         for entry in self._reserve_in_turn(entries, free):
-            is_own = entry.order_id == queued and entry.sku == self.sku
-            is_newer = not queued and place is not None and entry.since > place
+            is_own = entry.order_id == own_id and entry.sku == self.sku
+            is_newer = not own_id and place is not None and entry.since > place
             if is_own or is_newer:
                 break
         return free[self.sku]
 
     def _reserve_in_turn(self, entries: Iterable[Entry], free: Mapping[str, dict[str, int]]) -> Iterator[Entry]:
-        """Yield each order's entries and then take its units out of `free`, until no unit of this SKU is left."""
+        """Yield each order's entries and then take its units out of `free`, until no unit of this SKU is left.
+
+        While the caller looks at an entry, `free` therefore holds what the orders ahead of it have left.
+        """
         begun = defaultdict[str, Counter[str]](Counter)
         for (_, order_id), group in groupby(entries, key=_sort_key):
             if not any(free[self.sku].values()):
                 return
-            order = list(group)
-            yield from order
-            _reserve_for_order(free, order, begun[order_id])
+            order_entries = list(group)
+            yield from order_entries
+            _reserve_for_order(free, order_entries, begun[order_id])
 
     def _units_ahead(self, home: str, only_at: tuple[str, ...], order_id: str, place: datetime) -> int:
         """Add up the units of one kind that wait at `home` ahead of an order, until they need all the stock."""
@@ -203,10 +210,10 @@ class BackorderQueue:
                 total += quantity
         return total
 
-    def _shares(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
+    def _obtainable(self) -> Iterator[tuple[Entry, Mapping[str, int]]]:
         """Yield what each order can get: in total (under the key ""), or by warehouse if it waits for a bundle.
 
-        An earlier bundle may take its units at another warehouse than `_reserve` assumes. The shares by warehouse are
+        An earlier bundle may take its units at another warehouse than `_reserve` assumes. The units by warehouse are
         therefore counted up to the order's quantity plus those `displaced` units, so that no gain is overlooked.
         """
         free = self.unallocated()
@@ -231,7 +238,7 @@ class BackorderQueue:
         if not self._usable_totals(free):
             return False
         effects = {warehouse: ledger.effect(changes.get(warehouse, 0)) for warehouse, ledger in self._ledgers.items()}
-        if any(effect.moved for effect in effects.values()):
+        if any(effect.moved for effect in effects.values()):  # an order changed its place or its warehouses
             return True
         stocked = [warehouse for warehouse, effect in effects.items() if free[warehouse] or effect.had_stock]
         not_reduced = [warehouse for warehouse, effect in effects.items() if effect.freed >= 0]
@@ -275,8 +282,8 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
         parts = tuple(part for part in bundle if part.sku in unreserved)  # those that wait at this place
         if not parts:
             continue
-        others = entry.claim.only_at or free[entry.sku]
-        for warehouse in (*begun, entry.home, *others):
+        usable = entry.claim.only_at or free[entry.sku]
+        for warehouse in (*begun, entry.home, *usable):
             missing = min(unreserved[part.sku] // part.quantity for part in parts)
             completable = min(begun[warehouse], _count_whole(parts, free, warehouse))
             count = min(missing, max(completable, _count_whole(bundle, free, warehouse)))
@@ -291,7 +298,7 @@ def _reserve_for_order(free: Mapping[str, dict[str, int]], entries: Sequence[Ent
         _reserve(free[entry.sku], entry.home, entry.claim.only_at, max(0, unreserved[entry.sku]))
 
 
-def _left_by(totals: Iterable[_Total], free: Mapping[str, int]) -> dict[str, int]:
+def _left_by_totals(totals: Iterable[_Total], free: Mapping[str, int]) -> dict[str, int]:
     """Return the units, by warehouse, that are left once the `totals` have reserved theirs."""
     left = dict(free)
     for home, only_at, quantity in totals:
@@ -309,5 +316,5 @@ def _reserve(free: dict[str, int], home: str, only_at: tuple[str, ...], quantity
     return quantity - missing
 
 
-def _exceeds(share: Mapping[str, int], before: Mapping[str, int]) -> bool:
-    return any(units > before.get(source, 0) for source, units in share.items())
+def _exceeds(now: Mapping[str, int], before: Mapping[str, int]) -> bool:
+    return any(units > before.get(source, 0) for source, units in now.items())

@@ -1,6 +1,10 @@
 """Add or write off stock for several SKUs in one transaction.
 
-Workers never see a partial update. A write-off also updates the orders to which the stock was allocated.
+Workers never see a partial update. A `StockPlan` lists one command's changes. If `needs_orders` is true for it,
+`StockLoss` stores it and also updates the orders to which the stock was allocated. `StockAddition` stores all other
+plans, including write-offs that affect no parcel. Both call `check` before they write, so that the caller can refuse.
+
+A `StockBook` holds the stock of some streams in memory, with the changes that are not committed yet.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -75,25 +79,26 @@ class StockAddition:
 
     def _decide(self, book: StockBook, streams: Collection[str], bundles: BundleStore) -> Booking:
         """Apply the plans to `book`. Return their requests, and the backordered orders that can now get more units."""
-        mark = book.savepoint()
+        before_plans = book.savepoint()
         requests = []
         incoming: list[IncomingChange] = []
         for plan, meta in self.plans:
             before = {stream: book[stream] for stream, _ in plan.changes}
             expected = {stream: book.version(stream) for stream in before}
-            events = self._apply_naming_sku(plan, book)
+            events = self._apply_or_refuse(plan, book)
             if not events:
                 continue
-            requests.append(AppendRequest(lock=events[0][0], expected=expected, events=events, meta=meta))
+            first_stream, _ = events[0]
+            requests.append(AppendRequest(lock=first_stream, expected=expected, events=events, meta=meta))
             for stream, old in before.items():
                 incoming += _incoming_changes(stream, old, book[stream])
         refuse_bundle_stock(bundles, book, streams, [event for request in requests for event in request.events])
-        orders = book.newly_fillable_orders(mark)
+        orders = book.newly_fillable_orders(before_plans)
         if orders and not self.delay:
             requests[-1] = replace(requests[-1], due_now=orders)
         return Booking(requests, orders, [plan.notice for plan, _ in self.plans], incoming)
 
-    def _apply_naming_sku(self, plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
+    def _apply_or_refuse(self, plan: StockPlan, book: StockBook) -> list[tuple[str, stocks.StockEvent]]:
         """Apply a plan. If it is one of several, a refusal says which SKU and warehouse it concerns."""
         try:
             return _apply(plan, book)
@@ -105,7 +110,10 @@ class StockAddition:
 
 
 def needs_orders(plan: StockPlan, book: StockBook) -> bool:
-    """Return whether the plan is a write-off that takes units from parcels, or that may have missed packed ones."""
+    """Return whether the plan is a write-off that takes units from parcels, or that may have missed packed ones.
+
+    A count of the shelves misses the units in packed parcels, so writing them off would deduct them twice.
+    """
     match plan.changes:
         case [(stream, stocks.Adjust(quantity=quantity)), *_] if quantity < 0:
             stock = book[stream]
@@ -134,21 +142,22 @@ def _require_current(transaction: Transaction, book: StockBook, plans: Iterable[
 
 
 def _incoming_changes(stream: str, before: stocks.Stock, after: stocks.Stock) -> Iterator[IncomingChange]:
+    """Yield the new state of each expected delivery that has changed."""
     if before.incoming is after.incoming:  # the ledger replaces this mapping on every change
         return
     warehouse, sku = warehouse_and_sku(stream)
     for name in sorted({*before.incoming, *after.incoming}):
-        now = after.incoming.get(name)
-        if now != before.incoming.get(name):
-            outstanding = now.outstanding if now else 0
-            day = now.expected_on if now else None
+        delivery = after.incoming.get(name)
+        if delivery != before.incoming.get(name):
+            outstanding = delivery.outstanding if delivery else 0
+            day = delivery.expected_on if delivery else None
             yield IncomingChange(
                 warehouse=warehouse, sku=decode_id(sku), delivery=name, outstanding=outstanding, expected_on=day
             )
 
 
-class _LossPlan(NamedTuple):
-    """The units that each parcel loses, and a packed parcel that a count may have missed."""
+class _Impact(NamedTuple):
+    """A write-off's effect on parcels, by their IDs: the units that each loses, and one that a count may have missed."""
 
     lost: Mapping[str, int]
     missed: str | None
@@ -170,30 +179,37 @@ class StockLoss:
         self._views: dict[str, OrderView] = {}
 
     def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
-        """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
+        """Append and return a request per affected order and one for the stock. An error leaves nothing written.
+
+        The impact is found twice: without locks, to learn which orders and streams to lock, and then under those locks.
+        """
         unlocked = cache.book([self._stream])
-        plan = self._plan(unlocked[self._stream])
+        impact = self._find_impact(unlocked[self._stream])
         version = unlocked.version(self._stream)
-        locked = _order_ids(plan.parcels())
-        streams = self._streams(plan)
-        if plan.lost:
+        order_ids = _order_ids(impact.parcels())
+        streams = self._streams(impact.lost)
+        if impact.lost:
             streams = sorted(at_all_warehouses(streams, self._warehouses))  # orders may wait at any of them
             cache.read(streams)
         with self._store.transaction() as transaction:
-            book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *locked])
+            book = cache.locked_book(transaction, streams, extra_locks=[f"command {meta.command_id}", *order_ids])
             _require_current(transaction, book, [self._stock_plan])
-            plan = self._plan(book[self._stream])
-            has_locks = set(_order_ids(plan.parcels())) <= set(locked) and set(self._streams(plan)) <= set(streams)
-            if not has_locks:  # the plan has changed since the read without locks
+            impact = self._find_impact(book[self._stream])
+            has_order_locks = set(_order_ids(impact.parcels())) <= set(order_ids)
+            has_locks = has_order_locks and set(self._streams(impact.lost)) <= set(streams)
+            if not has_locks:
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
-            booking = Booking(self._requests(book, plan, meta), _order_ids(plan.lost), [self._stock_plan.notice])
+            booking = Booking(self._requests(book, impact, meta), _order_ids(impact.lost), [self._stock_plan.notice])
             check(booking)
             if not dry_run:
                 append(transaction, booking.requests)
         return booking
 
-    def _plan(self, stock: stocks.Stock) -> _LossPlan:
-        """Read orders, newest first, until those that have not progressed at all cover the shortage."""
+    def _find_impact(self, stock: stocks.Stock) -> _Impact:
+        """Choose the parcels that lose units: least progress first, then newest first.
+
+        `PLANNED` is the least progress, so no older order needs to be read once such parcels cover the shortage.
+        """
         uncovered = losses.shortage_of(stock, self._adjust)
         progress: dict[str, losses.Progress] = {}
         for page in batches(reversed(list(stock.allocations)), PAGE_SIZE):
@@ -207,7 +223,7 @@ class StockLoss:
                 f"this stock reduction affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments",
                 field="quantity",
             )
-        return _LossPlan(lost, self._missed_parcel(stock, lost))
+        return _Impact(lost, self._missed_parcel(stock, lost))
 
     def _missed_parcel(self, stock: stocks.Stock, lost: Mapping[str, int]) -> str | None:
         """Read orders until one has a parcel that a count may have missed. Staff usually pack the oldest first."""
@@ -217,40 +233,42 @@ class StockLoss:
                 return missed
         return None
 
-    def _streams(self, plan: _LossPlan) -> list[str]:
+    def _streams(self, lost: Mapping[str, int]) -> list[str]:
         """Return the stream of the loss, and those of the other components of the bundles that become incomplete."""
         warehouse, sku = warehouse_and_sku(self._stream)
         skus = {sku}
-        for name, quantity in plan.lost.items():
+        for name, quantity in lost.items():
             order_id, number = split_fulfillment_id(name)
             _, rest_of_bundles = losses.units_to_remove(self._views[order_id], number, sku, quantity)
             skus |= {units.sku for units in rest_of_bundles}
         return sorted(stock_stream(warehouse, name) for name in skus)
 
     def _progress(self, parcels: Sequence[str]) -> dict[str, losses.Progress]:
+        """Return how far each parcel has come. This also reads its order into `_views`, unless it is already there."""
         if unread := [order_id for order_id in _order_ids(parcels) if order_id not in self._views]:
             self._views |= {view.order_id: view for view in read_views(self._store, unread)}
         owners = {name: split_fulfillment_id(name) for name in parcels}
         return {name: losses.progress_of(self._views[order_id], number) for name, (order_id, number) in owners.items()}
 
-    def _requests(self, book: StockBook, plan: _LossPlan, meta: Meta) -> list[AppendRequest]:
+    def _requests(self, book: StockBook, impact: _Impact, meta: Meta) -> list[AppendRequest]:
         """Return a request for each affected order, and then that of the write-off, which needs their units."""
         by_order: dict[str, list[str]] = {}
-        for name in plan.parcels():
+        for name in impact.parcels():
             by_order.setdefault(split_fulfillment_id(name)[0], []).append(name)
-        requests = [self._order_request(self._views[key], names, plan, book, meta) for key, names in by_order.items()]
+        requests = [self._order_request(self._views[key], names, impact, book, meta) for key, names in by_order.items()]
         expected = {self._stream: book.version(self._stream)}
         events = _apply(self._stock_plan, book)
-        releases_components = len(self._streams(plan)) > 1  # those of incomplete bundles, which other orders can use
+        # Other orders can use the remaining components of the bundles that become incomplete.
+        releases_components = len(self._streams(impact.lost)) > 1
         waiting = book.newly_fillable_orders(mark=0) if releases_components else ()
         stock = AppendRequest(lock=self._stream, expected=expected, events=events, meta=meta, due_now=waiting)
         return [*(request for request in requests if request.events), stock]
 
     def _order_request(
-        self, view: OrderView, parcels: Sequence[str], plan: _LossPlan, book: StockBook, meta: Meta
+        self, view: OrderView, parcels: Sequence[str], impact: _Impact, book: StockBook, meta: Meta
     ) -> AppendRequest:
         """Build the request that takes the lost units from one order's parcels, and asks to check a missed parcel."""
-        streams = self._streams(_LossPlan({name: plan.lost[name] for name in parcels if name in plan.lost}, None))
+        streams = self._streams({name: impact.lost[name] for name in parcels if name in impact.lost})
         streams = [stream for stream in {*streams, *backordered_stock(view)} if stream in book]
         versions = {stream: book.version(stream) for stream in streams}
         _, sku = warehouse_and_sku(self._stream)
@@ -258,9 +276,10 @@ class StockLoss:
         changes: Changes = ()
         for name in parcels:
             number = fulfillment_number(name)
-            if name in plan.lost:
-                changes += losses.short_pick(after(view, changes), number, sku, plan.lost[name], self._adjust, context)
-            if name == plan.missed:
+            if name in impact.lost:
+                quantity = impact.lost[name]
+                changes += losses.short_pick(after(view, changes), number, sku, quantity, self._adjust, context)
+            if name == impact.missed:
                 changes += losses.request_count_check(after(view, changes), number, sku, self._adjust, context)
         changes += update_reservations(view, after(view, changes), context)
         meta = replace(meta, command_id=f"{meta.command_id} {view.order_id}", correlation_id=view.order_id)

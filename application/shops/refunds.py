@@ -142,7 +142,8 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
     debt = _debt(view)
     unsettled = unsettled_debt(view)
     reduction = draft.last_read.total - draft.new_read.total if draft.last_read.total else 0  # a total of 0 is unknown
-    amount = _match_refunds(draft, order, new_refund)
+    amount = _repaid_by_refunds(draft, order, new_refund)
+    _record_as_explained(draft, amount)
     if draft.new_read.is_unpaid and order.status in ENDED:
         amount = debt
     elif draft.new_read.is_unpaid:  # the shop will not collect what it has removed
@@ -158,41 +159,45 @@ def _settle_repaid_debt(draft: Draft, order: OrderSnapshot, new_refund: int) -> 
         draft.update_read(unrefundable=max(0, draft.new_read.unrefundable + reduction))
 
 
-def _match_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
-    """Return how much of the shop's refunds pays the open debt, and record how much of them is explained.
+def _repaid_by_refunds(draft: Draft, order: OrderSnapshot, new_refund: int) -> int:
+    """Return how much of the shop's refunds now counts as a repayment. `new_refund` was made since the last read.
 
     A new refund pays the open debt, and then confirms what an operator has already recorded as settled. An earlier one
     counts only if the whole order is cancelled, or if an operator cancels units of its value while it holds the order.
     """
     view = draft.view
     recorded = view.process.shop
-    debt = _debt(view)
-    unsettled = unsettled_debt(view)
-    refunded = max(0, recorded.refunded - draft.new_read.surplus)  # less what was overpaid before the import
-    explained_before = draft.new_read.explained
-    repaid = min(new_refund, max(0, refunded - explained_before))
-    if unsettled > 0 and abs(unsettled - new_refund) <= _tolerance(view):  # it is for the debt, not the overpayment
-        repaid = new_refund
+    refunded = max(0, recorded.refunded - draft.new_read.surplus)  # including `new_refund`
+    unexplained = refunded - draft.new_read.explained
+    # A new refund first returns what was overpaid before the import, unless it has the amount of the open debt.
+    by_new_refund = new_refund if _equals_open_debt(view, new_refund) else min(new_refund, max(0, unexplained))
 
     itemized = recorded.itemized - _wrongly_itemized(draft, order)
-    for_unknown_goods = min(refunded - explained_before, recorded.refunded - itemized)
-    has_same_value = unsettled > 0 and abs(unsettled - for_unknown_goods) <= _tolerance(view)
+    for_unknown_goods = min(unexplained, recorded.refunded - itemized)
     is_ended_in_shop = order.status in ENDED and not draft.shipped()
     is_cancelled_here = view.order.is_ending() and not view.handed_over()
     has_kept_only_downloads = view.order.is_ending() and not draft.shipped()
-    if is_ended_in_shop or is_cancelled_here:
-        repaid = max(repaid, min(refunded, debt) - explained_before)
-    elif has_kept_only_downloads:  # an itemized refund may be for a download
-        repaid = max(repaid, min(for_unknown_goods, unsettled))
-    elif has_same_value and _was_cancelled_while_in_doubt(draft):
-        repaid = max(repaid, for_unknown_goods)
+    if is_ended_in_shop or is_cancelled_here:  # no goods have shipped, so every refund counts toward the debt
+        return max(by_new_refund, min(refunded, _debt(view)) - draft.new_read.explained)
+    if has_kept_only_downloads:  # an itemized refund may be for a download
+        return max(by_new_refund, min(for_unknown_goods, unsettled_debt(view)))
+    if _equals_open_debt(view, for_unknown_goods) and _was_cancelled_while_in_doubt(draft):
+        return max(by_new_refund, for_unknown_goods)
+    return by_new_refund
 
-    explained = explained_before + repaid
-    pays_whole_debt = unsettled > 0 and abs(unsettled - repaid) <= _tolerance(view)
-    if not pays_whole_debt:
-        explained = max(explained_before, min(explained, debt))
+
+def _record_as_explained(draft: Draft, repaid: int) -> None:
+    """Add a repayment to `explained`. What exceeds the debt stays unexplained, unless it is a rounding difference."""
+    before = draft.new_read.explained
+    explained = before + repaid
+    if not _equals_open_debt(draft.view, repaid):
+        explained = max(before, min(explained, _debt(draft.view)))
     draft.update_read(explained=explained)
-    return repaid
+
+
+def _equals_open_debt(view: OrderView, amount: int) -> bool:
+    unsettled = unsettled_debt(view)
+    return unsettled > 0 and abs(unsettled - amount) <= _tolerance(view)
 
 
 def _was_cancelled_while_in_doubt(draft: Draft) -> bool:

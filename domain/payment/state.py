@@ -7,7 +7,7 @@ recorded as an authorization, from which the parcels are then captured without a
 """
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal, assert_never
 
@@ -25,6 +25,7 @@ AMOUNT_MISMATCH = "amount_mismatch"
 """Decline code: the amount that the checkout captured differs from the amount that the order needs."""
 APPROVED = "approved"
 """The outcome of a fraud review that clears the payment."""
+_ShareKey = tuple[int, str]  # the refund number and the fulfillment ID
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
@@ -276,35 +277,39 @@ class Payment(Struct, frozen=True, kw_only=True):
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
     def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
-        """Return how much of each rejected or bounced refund, by number, an external refund or a lost dispute paid.
+        """Return, by refund number, how much of its failed shares an external refund or a lost dispute has paid.
 
-        Such a payout can replace only the shares that were open when it was recorded (`unsent`, `unsettled`).
-        With `failed`, count instead the external refunds that failed too, for the refunds that are still owed.
+        That includes the shares that an operator has recorded as paid `elsewhere`. With `failed`, leave those out, and
+        count instead the external refunds that were to replace a share but failed too.
         """
         states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
-        owed = {}
+        uncovered = {}
         for number, parcel, share in self.shares():
             if share.state in states and share.amount.currency == currency:
-                owed[number, parcel] = share.amount.amount
-        counted_as_paid = {dispute.refund for dispute in self.disputes_with_failed_refund()}
-        payouts = []  # each amount, with the shares that it may have replaced
-        for reference, refund in self.external_refunds.items():
-            is_unpaid = refund.failed and reference not in counted_as_paid
-            if is_unpaid == failed:
-                shares = [(number, parcel) for number, parcel in owed if number in refund.unsent]
-                payouts.append((refund.amount, shares))
-        if not failed:
-            lost = [dispute for dispute in self.disputes.values() if dispute.lost and not dispute.refund]
-            payouts += [(dispute.amount, sorted(dispute.unsettled & owed.keys())) for dispute in lost]
+                uncovered[number, parcel] = share.amount.amount
         replaced = Counter[int]()
-        for amount, shares in payouts:  # each payout covers its oldest shares first
-            left = amount.amount if amount.currency == currency else 0
-            for number, parcel in shares:
-                part = min(left, owed[number, parcel])
-                owed[number, parcel] -= part
+        for payout, shares in self._payouts(uncovered, failed=failed):
+            left = payout.amount if payout.currency == currency else 0
+            for number, parcel in shares:  # oldest refund first
+                part = min(left, uncovered[number, parcel])
+                uncovered[number, parcel] -= part
                 replaced[number] += part
                 left -= part
         return replaced
+
+    def _payouts(self, shares: Collection[_ShareKey], *, failed: bool) -> Iterator[tuple[Money, list[_ShareKey]]]:
+        """Yield the amount of each external refund and lost dispute, with those of the `shares` that it can replace.
+
+        Those are the ones that were open at the time. With `failed`, yield only external refunds that paid nothing.
+        """
+        counted_as_paid = {dispute.refund for dispute in self.disputes_with_failed_refund()}
+        for reference, refund in self.external_refunds.items():
+            paid_nothing = refund.failed and reference not in counted_as_paid
+            if paid_nothing == failed:
+                yield refund.amount, [(number, parcel) for number, parcel in shares if number in refund.unsent]
+        for dispute in self.disputes.values():
+            if not failed and dispute.lost and not dispute.refund:  # one with a refund is counted as that refund
+                yield dispute.amount, sorted(dispute.unsettled.intersection(shares))
 
     def replaced_by_disputes(self, currency: str) -> Counter[int]:
         """Return the part of `replaced_refunds` that lost disputes paid."""

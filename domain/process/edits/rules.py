@@ -40,7 +40,7 @@ def amount_due(view: OrderView, edit: EditRequested) -> int:
     increase = capture_amounts.value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
     if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
         increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
-    return max(0, increase - _spare(view))
+    return max(0, increase - _spare_money(view))
 
 
 def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
@@ -72,7 +72,7 @@ def payment_must_wait(view: OrderView) -> bool:
     return (is_held or order.risk is None or blocks(view, "authorize")) and next_action(view) == "charge"
 
 
-def _spare(view: OrderView) -> int:
+def _spare_money(view: OrderView) -> int:
     """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
     value = capture_amounts.value_remaining(view)
     money = balance(view)

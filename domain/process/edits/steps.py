@@ -1,7 +1,10 @@
 """The steps that take the second payment of an order edit, and that apply or refuse the edit.
 
-In the surcharge step, `key.part` is the edit's number. `Policy.paid_before` has the prefixes of the tokens that name a
-payment made at a checkout. A "sync" reads the current state of the order's payments from the gateway.
+If an edit needs money, the surcharge step authorizes it and then captures or voids it, with one job per call. The job's
+`key.part` is the edit's number, and its `key.ordinal` counts the calls. `finish_edit` applies or refuses the edit.
+
+A token that starts with a prefix in `Policy.paid_before` names a payment that the customer makes at a checkout. A "sync"
+reads the current state of the order's payments from the gateway.
 """
 
 from collections.abc import Mapping
@@ -37,7 +40,7 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     """Apply the pending edit to the order, its parcels and the stock, or refuse all of it."""
     edit = view.order.editing
     stream = order_stream(view.order_id)
-    action = "out_of_stock" if _has_lost_stock(view, context) else edits.next_action(view)
+    action = "out_of_stock" if _has_new_shortage(view, context) else edits.next_action(view)
     assert edit is not None and action != "charge"  # noqa: S101, PT018 - otherwise the job is not scheduled
     surcharge = view.payment.surcharges.get(edit.number)
     # The customer may have paid at the checkout although the edit never used that payment. A sync finds the money.
@@ -53,7 +56,7 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
 def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     """Record the provider's payment states, then refuse an edit whose payment they show to be in use."""
     result = sync_step.conclude_sync(view, key, response, context)
-    is_outdated = key.ordinal != sync_ordinal(view)
+    is_outdated = key.ordinal != sync_ordinal(view)  # the payment has changed since the sync was scheduled
     if is_outdated or not isinstance(response, outside.PaymentStates):
         return result
     refusal = _refuse_used_payment(after(view, result.changes), response.states, context)
@@ -61,20 +64,24 @@ def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, contex
 
 
 def _refuse_used_payment(view: OrderView, states: Mapping[str, outside.PaymentState], context: Context) -> Changes:
-    """Refuse an edit whose token names a payment of the order, as a Checkout Session and its PaymentIntent both do."""
+    """Refuse an edit whose token names a payment that the order already uses.
+
+    `states` is keyed by the token or reference that the sync asked for. Two tokens can name one payment, as a Checkout
+    Session and its PaymentIntent do, so this compares the references that the gateway returned.
+    """
     edit = view.order.editing
     if edit is None or edit.number in view.payment.surcharges or edit.token not in states:
         return ()
-    own = [states[token].reference for token in view.order.payment_tokens() if token in states]
-    is_in_use = states[edit.token].reference in {*own, *view.payment.references()}
+    of_order_tokens = [states[token].reference for token in view.order.payment_tokens() if token in states]
+    is_in_use = states[edit.token].reference in {*of_order_tokens, *view.payment.references()}
     if not is_in_use or edits.next_action(view) != "charge":
         return ()
     refused = EditRefused(number=edit.number, reason="payment_failed", code=ALREADY_USED, at=context.now)
     return ((order_stream(view.order_id), (refused,)),)
 
 
-def _has_lost_stock(view: OrderView, context: Context) -> bool:
-    """Return whether the pending edit could go on, but more of its goods are missing than its request reported.
+def _has_new_shortage(view: OrderView, context: Context) -> bool:
+    """Return whether the pending edit could go on, but more of its units are out of stock than when it was requested.
 
     After a restore, the recorded stock proves nothing, and the edit may already have been applied.
     """
@@ -90,8 +97,8 @@ def _refund_surcharge(view: OrderView, surcharge: Surcharge | None, context: Con
     if surcharge is None or surcharge.status != "captured" or payment.has_open_dispute():
         return ()
     currency = surcharge.amount.currency
-    kept = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
-    amount = Money(amount=min(kept, payment.most_refundable(currency)), currency=currency)
+    not_refunded = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
+    amount = Money(amount=min(not_refunded, payment.most_refundable(currency)), currency=currency)
     refund = payments.PromiseRefund(
         amount=amount, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
     )
@@ -103,12 +110,13 @@ def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResul
     edit = view.order.edits[key.part - 1].request
     surcharge = view.payment.surcharges.get(key.part)
     changes: Changes = ()
-    if not (surcharge and surcharge.open):
-        if view.order.editing == edit and _has_lost_stock(view, context):
-            changes = finish_edit(view, context)
+    has_pending_call = surcharge and surcharge.open  # it is repeated with the same idempotency key
+    if not has_pending_call:
+        if view.order.editing == edit and _has_new_shortage(view, context):
+            changes = finish_edit(view, context)  # refuses the edit, so the next call voids any authorization
             if surcharge is None:
                 return StepResult(changes=changes)
-        changes += _record(view, _next_call(after(view, changes), key.part, surcharge, context))
+        changes += _record(view, _start_call(after(view, changes), key.part, surcharge, context))
     surcharge = after(view, changes).payment.surcharges[key.part]
     call = surcharge.open_key
     request: outside.Request
@@ -126,7 +134,7 @@ def begin_surcharge(view: OrderView, key: JobKey, context: Context) -> StepResul
     return external_call(changes, request, surcharge.open_since, context)
 
 
-def _next_call(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
+def _start_call(view: OrderView, number: int, surcharge: Surcharge | None, context: Context) -> payments.PaymentEvent:
     """Return the event that starts the next call for an edit's payment: its authorization, capture or void."""
     order_id = view.order_id
     now = context.now
@@ -158,8 +166,9 @@ def stop_waiting(view: OrderView, key: JobKey, pending: outside.Pending, context
     policy = context.policy
     if not (edit and surcharge and surcharge.open == "authorize" and surcharge.open_since):
         return pending
-    is_over = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
-    if is_over and policy.sync_payments and edit.token.startswith(policy.paid_before):
+    should_stop = context.now - surcharge.open_since >= policy.payment_answer or edits.next_action(view) == "too_late"
+    sync_finds_late_payment = policy.sync_payments and edit.token.startswith(policy.paid_before)
+    if should_stop and sync_finds_late_payment:
         return outside.PaymentDeclined(code=NOT_PAID_IN_TIME, hard=False)
     return pending
 
@@ -192,7 +201,7 @@ def conclude_surcharge(view: OrderView, key: JobKey, response: outside.Answer, c
         case _:
             raise unexpected_response(key, response)
     changes = _record(view, event, *_captured_at_checkout(view.order_id, key.part, event))
-    return StepResult(changes=changes + _sync_once_settled(view, changes, context))
+    return StepResult(changes=changes + _sync_after_last_call(view, changes, context))
 
 
 def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEvent) -> list[payments.PaymentEvent]:
@@ -202,7 +211,7 @@ def _captured_at_checkout(order_id: str, number: int, event: payments.PaymentEve
     return capture_without_call(order_id, number, reference=event.taken, amount=event.amount, at=event.at)
 
 
-def _sync_once_settled(view: OrderView, changes: Changes, context: Context) -> Changes:
+def _sync_after_last_call(view: OrderView, changes: Changes, context: Context) -> Changes:
     """Request a sync once no edit's payment needs another call.
 
     Syncs skip such a payment until then. This one finds its reviews, refunds and disputes before goods move.
@@ -260,7 +269,7 @@ def record_not_done(view: OrderView, key: JobKey, _reference: str, context: Cont
     if surcharge.open is None:
         return ()
     changes = _record(view, payments.OperationNotDone(key=surcharge.open_key, operation=surcharge.open, at=context.now))
-    return changes + _sync_once_settled(view, changes, context)
+    return changes + _sync_after_last_call(view, changes, context)
 
 
 def _record(view: OrderView, *events: payments.PaymentEvent) -> Changes:

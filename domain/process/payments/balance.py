@@ -2,7 +2,8 @@
 
 An "external" capture or refund was made directly at the payment provider. "Credit" is money from external captures and
 from the payments for edits. A "prepayment" was captured by the shop's checkout; if its amount was wrong, it is a
-"rejected payment" and counts as credit. A "share" is the part of an approved refund that is paid from one capture.
+"rejected payment" and counts as credit. A "share" is the part of an approved refund that is paid from one capture. If
+a share fails, an external refund or a lost dispute can "replace" it by paying the customer that money.
 """
 
 from collections.abc import Iterator
@@ -28,6 +29,7 @@ from orderwright.domain.values import Money
 class Balance:
     """An order's money at the payment provider, in minor units of the order's currency.
 
+    - `received`: all captures, including external ones and the unused part of a prepayment.
     - `refunded`: paid out or pending at the provider, including external refunds.
     - `disputed`, `lost`: open and lost disputes.
     - `kept`: received, less approved refunds, external refunds and lost disputes.
@@ -57,13 +59,10 @@ def balance(view: OrderView) -> Balance:
     lost = payment.taken_back(currency)
     counted_twice = payment.replaced_refunds(currency).total()  # failed shares that `external` or `lost` has paid
     kept = received - approved - external - lost + counted_twice
-    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
-    recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
-    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
-    overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))
+    overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _open_prepayment(payment))
     # Shipped goods can also be unpaid because their capture is still to come. Only money that went back is a shortfall.
-    missing = shipped.amount - (kept - repaid(view))
-    taken_back = unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
+    unpaid = shipped.amount - (kept - repaid(view))
+    shortfall = min(unpaid, _returned_unintentionally(view, currency))
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
     return Balance(
         received=received,
@@ -73,8 +72,16 @@ def balance(view: OrderView) -> Balance:
         kept=kept,
         shipped=shipped.amount,
         overpaid=max(0, overpaid),
-        shortfall=max(0, min(taken_back, missing)),
+        shortfall=max(0, shortfall),
     )
+
+
+def _returned_unintentionally(view: OrderView, currency: str) -> int:
+    """Return the money that the customer got back without a known purpose, or twice."""
+    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
+    recovered = [view.payment.external_refunds[reference] for reference in view.payment.recovered_refunds]
+    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
+    return unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
 
 
 def unexplained_external_refunds(view: OrderView, currency: str) -> int:
@@ -86,7 +93,8 @@ def unexplained_external_refunds(view: OrderView, currency: str) -> int:
     if not (payment.external_refunds or payment.disputes):
         return 0
     explained = payment.returned_credit(currency) + payment.replaced_refunds(currency).total()
-    explained += sum(credit.deducted_external for credit in view.returns.credits if credit.amount.currency == currency)
+    # A return's compensation was lowered by `deducted_external`, because the customer already had that money.
+    explained += sum(item.deducted_external for item in view.returns.credits if item.amount.currency == currency)
     return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)
 
 
@@ -121,8 +129,8 @@ def listed_overpayment(view: OrderView) -> int:
 def _failed_refund_total(view: OrderView) -> int:
     """Return the total of the failed external refunds, less those that were to pay a dispute or one of our refunds."""
     payment = view.payment
-    of_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
-    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in of_disputes]
+    for_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
+    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in for_disputes]
     if not failed:
         return 0
     currency = view.placed.total.currency
@@ -139,7 +147,7 @@ def _returned_twice(view: OrderView, currency: str) -> int:
     return max(0, min(returned, excess))
 
 
-def _prepaid_total(payment: Payment) -> int:
+def _open_prepayment(payment: Payment) -> int:
     """Return the prepayment while it has a remainder, else 0. The `void` step refunds that, so it is no overpayment."""
     return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
 
@@ -158,13 +166,13 @@ def returned_overpayment(view: OrderView) -> int:
 def _refunded_excess(view: OrderView) -> int:
     """Return what operators refunded, without naming goods, of the money that exceeds the whole order's total."""
     refunds = [refund for refund in view.payment.refunds.values() if not refund.automatic]
-    by_amount = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
-    if not by_amount or view.order.edits:  # after an edit, such money may have paid for removed goods
+    without_goods = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
+    if not without_goods or view.order.edits:  # after an edit, such money may have paid for removed goods
         return 0
     total = value_ordered(view)
     excess = balance(view).received - view.payment.returned_credit(total.currency) - total.amount
     returned_otherwise = repaid(view) + unexplained_external_refunds(view, total.currency)
-    return max(0, min(by_amount, excess - returned_otherwise))
+    return max(0, min(without_goods, excess - returned_otherwise))
 
 
 def repaid(view: OrderView) -> int:
@@ -189,10 +197,10 @@ def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
     """Return the refund for cancelled goods, given the unused parts of the prepayment and of the credit."""
     credit -= max(returned_overpayment(view), _refunded_excess(view))  # operators have already refunded this
     # A parcel that was settled as "paid elsewhere" may have used an external capture, but not the payment for an edit.
-    of_edits = {capture_id(view.order_id, number) for number in view.payment.surcharges}
-    external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in of_edits)
-    settled = sum(amount.amount for amount in view.payment.settled.values())
-    credit = max(0, credit - min(settled, external))
+    edit_captures = {capture_id(view.order_id, number) for number in view.payment.surcharges}
+    external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in edit_captures)
+    paid_elsewhere = sum(amount.amount for amount in view.payment.settled.values())
+    credit = max(0, credit - min(paid_elsewhere, external))
     return prepaid + credit - repaid(view) - unexplained_external_refunds(view, view.placed.total.currency)
 
 

@@ -46,30 +46,33 @@ def ended_unseen(view: OrderView, policy: Policy) -> bool:
 
 
 def to_capture(view: OrderView) -> Iterator[int]:
-    """Yield the numbers of the parcels whose payment can be captured now."""
-    order = view.order
-    payment = view.payment
-    if HoldReason.RECOVERY in order.holds:
-        return  # the amount depends on what the database lost
-    retry_blocked = order.cancelling or HoldReason.AWAITING_PAYMENT in order.holds
+    """Yield the numbers of the shipped, unpaid parcels whose payment can be captured now."""
+    if HoldReason.RECOVERY in view.order.holds:
+        return  # the amount depends on what a database restore lost
     for number, parcel in sorted(view.fulfillments.items()):
-        key = fulfillment_id(view.order_id, number)
-        if not parcel.handed_over or payment.is_paid(key):
+        if not parcel.handed_over or view.payment.is_paid(fulfillment_id(view.order_id, number)):
             continue
-        if has_credit(view) and parcel_value(view, number).amount == 0:
-            yield number  # needs no authorization
-            continue
-        if key in payment.capture_failed and (retry_blocked or payment.lapsed):
-            continue  # a rejected capture waits for an operator, or for the new authorization
-        if payment.lapsed and payment.remainder() == 0:
-            continue  # shipped while the authorization was being replaced
-        if payment.lapsed and parcel.accepted and not _can_still_capture(view, number):
-            continue  # surplus that was `accepted` as a shipment waits for the new authorization
-        yield number
+        # Credit is money from an external capture or an edit. If it covers the parcel, no authorization is needed.
+        is_covered_by_credit = has_credit(view) and parcel_value(view, number).amount == 0
+        if is_covered_by_credit or not _capture_must_wait(view, number):
+            yield number
 
 
-def _can_still_capture(view: OrderView, number: int) -> bool:
-    return not view.payment.closed_by_capture and parcel_value(view, number).amount <= view.payment.remainder()
+def _capture_must_wait(view: OrderView, number: int) -> bool:
+    """Return whether a parcel waits for a new authorization, or for an operator after a rejected capture.
+
+    An authorization that must be replaced (`lapsed`) may still pay for a parcel until it is voided or used up.
+    """
+    payment = view.payment
+    was_rejected = fulfillment_id(view.order_id, number) in payment.capture_failed
+    if not payment.lapsed:
+        return was_rejected and bool(view.order.cancelling or HoldReason.AWAITING_PAYMENT in view.order.holds)
+    if was_rejected or payment.remainder() == 0:
+        return True
+    if not view.fulfillments[number].accepted:
+        return False
+    # The parcel is surplus that was `accepted` as a shipment, so the authorization may not cover it.
+    return payment.closed_by_capture or parcel_value(view, number).amount > payment.remainder()
 
 
 def capture_awaits_last_parcel(view: OrderView) -> bool:

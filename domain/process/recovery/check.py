@@ -82,12 +82,13 @@ def record_lost_calls(
     calls = [Call.of(view.order_id, call) for call in response.calls if call.key in keys]
     pending = {*awaited(view), *(item.open_key for item in view.payment.surcharges.values() if item.open)}
     lost = [call for call in calls if call.key not in pending]  # the events do not even show that these started
-    confirmed = context.restore is not None and context.restore.confirmed
-    draft = Draft(view, context, calls if lost or confirmed else [])  # otherwise a pending call's own job finishes it
+    is_confirmed = context.restore is not None and context.restore.confirmed
+    to_record = calls if lost or is_confirmed else []  # otherwise a pending call's own job finishes it
+    draft = Draft(view, context, to_record)
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
-    draft, unexplained_refunds = _record(draft, response)
-    predates_restore = confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
+    draft, unexplained_refunds = _record_calls(draft, response)
+    predates_restore = is_confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
     if lost or predates_restore:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)
         _doubt_remaining_steps(draft, view, response)
@@ -116,7 +117,7 @@ def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.Lo
     draft.doubts += gaps
 
 
-def _record(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
+def _record_calls(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
     """Record the calls. Also return the refunds that the backup does not explain."""
     was_edited = surcharges.record_lost_edits(draft)
     if money.belongs_to_another_order(draft):

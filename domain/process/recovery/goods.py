@@ -210,7 +210,7 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
     elif parcel.open and (is_captured or any(draft.of_step(step, number) for step in _CONCLUDE)):
         # The provider does not know the pending call, but it has later ones, so that call had no effect.
         draft.apply(on_fulfillment(draft.view, number, fulfillments.RecordNotDone(at=draft.context.now)))
-    while call := _next_call(draft, number):
+    while call := _take_next_call(draft, number):
         draft.apply(((fulfillment_stream(draft.view.order_id, number), (_start_event(draft, call),)),))
         _conclude(draft, call)
     parcel = draft.view.fulfillments[number]
@@ -220,23 +220,32 @@ def _record_parcel(draft: Draft, number: int, shipment: tuple[str, str] | None, 
         draft.apply(request_recount(draft.view, number, draft.context))
 
 
-def _next_call(draft: Draft, number: int) -> Call | None:
-    """Take the next call that the parcel's state allows."""
+def _take_next_call(draft: Draft, number: int) -> Call | None:
+    """Remove from the draft and return the lost call that the parcel made next, or None if none fits its state.
+
+    The idempotency keys number the calls only within each step, so the parcel's state must decide between the steps.
+    """
     parcel = draft.view.fulfillments[number]
     if parcel.open or parcel.handed_over or parcel.stood_down:
         return None
-    if parcel.picking and parcel.pick:  # a warehouse service has the parcel
+    if parcel.picking and parcel.pick:  # a warehouse service has the parcel, so only a cancellation can follow
         return draft.take(Step.STAND_DOWN, number)
-    was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
-    picks = [call.answer for call in draft.of_step(Step.PICK, number)]
-    was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
-    if parcel.tracking and picks and (was_cancelled or was_refused):
-        return draft.take(Step.PICK, number)  # a pick is cancelled or refused before its label is refunded
+    if parcel.tracking and _pick_precedes_label_refund(draft, number):
+        return draft.take(Step.PICK, number)
+    # Label calls come first otherwise, because a parcel leaves with its last label.
     label_call = draft.take(Step.REFUND_LABEL if parcel.tracking else Step.LABEL, number)
     lacks_label = parcel.needs_label() and not parcel.tracking
     if label_call or lacks_label:
         return label_call
     return draft.take(Step.PICK, number) or draft.take(Step.HAND_OVER, number)
+
+
+def _pick_precedes_label_refund(draft: Draft, number: int) -> bool:
+    """Return whether a lost pick was cancelled or refused, which happens before its label is refunded."""
+    picks = [call.answer for call in draft.of_step(Step.PICK, number)]
+    was_cancelled = any(isinstance(c.answer, outside.PickStoodDown) for c in draft.of_step(Step.STAND_DOWN, number))
+    was_refused = len(picks) == 1 and isinstance(picks[0], outside.Refused) and not draft.of_step(Step.LABEL, number)
+    return bool(picks) and (was_cancelled or was_refused)
 
 
 def _start_event(draft: Draft, call: Call) -> fulfillments.FulfillmentEvent:

@@ -1,8 +1,9 @@
 """Recognize parcels that shipped in the time that a restored database has lost.
 
-The recovery check cannot record such a shipment while the stock is missing or the contents are uncertain. It then holds
-the order and notes the parcel's number, which may belong to other goods once the order is planned again. The order
-therefore dispatches nothing until staff have reported each of these parcels, unless the captures show that all goods left.
+After a restore, the recovery check asks the providers what they did for the order. It cannot record a shipment while
+the stock is missing or the contents are uncertain. It then holds the order, and notes the number of this "lost" parcel
+with the time in `recovery.shipped`. Once the order is planned again, the same goods can get another number. The order
+therefore dispatches nothing until staff have reported each lost parcel, unless the captures show that all goods left.
 """
 
 from orderwright.domain.payment import surcharge
@@ -21,48 +22,51 @@ def unrecorded_parcels(view: OrderView) -> list[int]:
     noted = view.process.recovery.shipped
     if not (noted and view.has_unshipped_goods()):
         return []
-    lost = [number for number in sorted(noted) if not _is_recorded(view, number)]
-    for other in sorted(view.fulfillments.keys() - noted.keys()):
-        if reported := next((number for number in lost if _is_reported_as(view, number, other)), 0):
-            lost.remove(reported)
-    if not lost and _unexplained_captures(view) > 0:  # more goods were captured than staff have reported
+    unreported = [number for number in sorted(noted) if not _has_left(view, number)]
+    for other in sorted(view.fulfillments.keys() - noted.keys()):  # each can stand for one lost parcel
+        if reported := next((number for number in unreported if _is_reported_as(view, number, other)), 0):
+            unreported.remove(reported)
+    if not unreported and _unexplained_captures(view) > 0:  # more goods were captured than staff have reported
         return sorted(noted)
-    return lost
+    return unreported
 
 
 def have_all_goods_left(view: OrderView) -> bool:
     """Return whether the lost captures paid for all remaining goods. They do not show whether a free unit left."""
-    # A lost capture that matched no parcel is recorded as an external capture, and so becomes unused credit.
-    has_lost_capture = unused_credit(view) > 0 and not all(map(surcharge.is_capture_id, view.payment.external_captures))
+    # A lost capture that matched no parcel is recorded as an external capture. Such "credit" lowers the value
+    # that is outstanding for the remaining goods.
+    is_only_for_edits = all(map(surcharge.is_capture_id, view.payment.external_captures))
+    has_lost_capture = unused_credit(view) > 0 and not is_only_for_edits
     has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
     return has_lost_capture and not has_free_line and outstanding_value(view).amount == 0
 
 
-def _is_recorded(view: OrderView, number: int) -> bool:
+def _has_left(view: OrderView, number: int) -> bool:
     parcel = view.fulfillments.get(number)
     return parcel is not None and parcel.has_left()
 
 
-def _is_reported_as(view: OrderView, number: int, other: int) -> bool:
-    """Return whether the shipment of parcel `other` can be the report of the lost parcel `number`.
+def _is_reported_as(view: OrderView, lost: int, other: int) -> bool:
+    """Return whether the shipment of parcel `other`, recorded since the check, can be the report of the `lost` parcel.
 
-    A parcel that the backup contains has the same number at the providers, unless it was withdrawn.
+    A parcel that the backup contains has the same number at the providers, so neither may be such a parcel. The
+    exception is an `other` with a lost label refund or pick cancellation, whose goods may have left under a new number.
     """
     recovery = view.process.recovery
     reported = view.fulfillments[other]
-    noted_at = recovery.shipped[number]
+    noted_at = recovery.shipped[lost]
     left_at = reported.as_shipped().left_at
     is_digital = not (reported.created and reported.created.warehouse)
     if is_digital or left_at is None or left_at < noted_at:
         return False
     in_backup = {
-        n
-        for n, parcel in view.fulfillments.items()
+        number
+        for number, parcel in view.fulfillments.items()
         if parcel.created and parcel.created.at < noted_at and not parcel.stood_down
     }
-    reversals = tuple(f"{fulfillment_id(view.order_id, other)}:{call}:" for call in ("label-refund", "stand-down"))
-    was_withdrawn = any(key.startswith(reversals) for key in recovery.unrecorded)
-    return number not in in_backup and (other not in in_backup or was_withdrawn)
+    prefixes = tuple(f"{fulfillment_id(view.order_id, other)}:{call}:" for call in ("label-refund", "stand-down"))
+    was_withdrawn = any(key.startswith(prefixes) for key in recovery.unrecorded)  # the idempotency keys of lost calls
+    return lost not in in_backup and (other not in in_backup or was_withdrawn)
 
 
 def _unexplained_captures(view: OrderView) -> int:

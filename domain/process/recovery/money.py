@@ -122,7 +122,7 @@ def _next_capture(draft: Draft, following: Call | None) -> Call | None:
     payment = draft.view.payment
     outstanding = outstanding_value(draft.view).amount
 
-    def is_current(call: Call) -> bool:
+    def used_current_authorization(call: Call) -> bool:
         if following is None:
             return True
         if not isinstance(call.answer, outside.PaymentCaptured):
@@ -133,13 +133,14 @@ def _next_capture(draft: Draft, following: Call | None) -> Call | None:
         unpaid = following.answer.amount.amount if isinstance(following.answer, outside.PaymentAuthorized) else 0
         return call.answer.amount.amount <= min(payment.remainder(), outstanding - unpaid)
 
-    calls = [call for call in draft.of_step(Step.CAPTURE) if is_current(call)]
+    calls = [call for call in draft.of_step(Step.CAPTURE) if used_current_authorization(call)]
     return max(calls, key=lambda call: _pays_for_parcel(draft, call), default=None)
 
 
 def _pays_for_parcel(draft: Draft, call: Call) -> bool:
+    """Return whether a capture has the value of its shipped, unpaid parcel, and the authorization covers it."""
     view = draft.view
-    parcel = draft.view.fulfillments.get(call.job.part)
+    parcel = view.fulfillments.get(call.job.part)
     if parcel is None or not parcel.handed_over or not isinstance(call.answer, outside.PaymentCaptured):
         return False
     is_possible = not view.payment.is_paid(call.subject) and call.answer.amount.amount <= view.payment.remainder()

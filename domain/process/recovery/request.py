@@ -35,7 +35,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
     ids = [fulfillment_id(view.order_id, number) for number in parcels]
     all_ids = [fulfillment_id(view.order_id, number) for number in view.fulfillments]  # a withdrawn one may have left
     captures = {**payment.captured, **payment.external_captures}
-    unsent = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
+    unsent_refunds = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
     prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []  # the checkout captured the payment
     surcharges = {item.reference for item in payment.surcharges.values()}
     edit = view.order.editing
@@ -51,7 +51,7 @@ def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside
         payments=tuple(sorted(payment.references(), key=lambda reference: reference not in surcharges)),  # edits first
         uncaptured=() if payment.taken else tuple(parcel for parcel in all_ids if not payment.is_paid(parcel)),
         captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
-        refund_ordinals=(*unsent, payment.refund_runs + 1),
+        refund_ordinals=(*unsent_refunds, payment.refund_runs + 1),
         parcels=tuple(
             outside.ParcelToCheck(
                 number=number,
@@ -92,10 +92,10 @@ def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
     """Yield each series of idempotency keys that the order has used, with its first ordinal that has no result."""
     payment = view.payment
     order_id = view.order_id
-    used = {f"{order_id}:auth": payment.authorizations, f"{order_id}:void": payment.voids}
-    used |= {f"{parcel}:capture": count for parcel, count in payment.captures.items()}
-    used |= {f"{parcel}:refund:{share.ordinal}": share.tries for _, parcel, share in payment.shares()}
-    used |= {key.rpartition(":")[0]: 1 for item in payment.surcharges.values() for key in item.ended}
+    call_counts = {f"{order_id}:auth": payment.authorizations, f"{order_id}:void": payment.voids}
+    call_counts |= {f"{parcel}:capture": count for parcel, count in payment.captures.items()}
+    call_counts |= {f"{parcel}:refund:{share.ordinal}": share.tries for _, parcel, share in payment.shares()}
+    call_counts |= {key.rpartition(":")[0]: 1 for item in payment.surcharges.values() for key in item.ended}
     pending = {payment.open.key} if payment.open else set()
     for number, parcel in view.fulfillments.items():
         counts = {
@@ -105,12 +105,12 @@ def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
             "stand-down": parcel.stand_downs,
             "scan": parcel.hand_overs,
         }
-        used |= {f"{fulfillment_id(order_id, number)}:{kind}": count for kind, count in counts.items()}
+        call_counts |= {f"{fulfillment_id(order_id, number)}:{kind}": count for kind, count in counts.items()}
         if parcel.open:
             pending.add(parcel.open_key)
     for number, item in view.returns.by_number.items():
-        used[f"{order_id}:return:{number}:label"] = item.label.calls
+        call_counts[f"{order_id}:return:{number}:label"] = item.label.calls
         if item.label.open:
             pending.add(item.label.open.key)
-    for series, count in used.items():
+    for series, count in call_counts.items():
         yield series, count if f"{series}:{count}" in pending else count + 1

@@ -20,8 +20,8 @@ def record_lost_edits(draft: Draft) -> bool:
     """Record the edits that only their payments reveal. Return whether there are any."""
     order = draft.view.order
     now = draft.context.now
-    last_paid = max((call.job.part for call in draft.of_step(Step.SURCHARGE)), default=0)
-    numbers = range(len(order.edits) + 1, last_paid + 1)
+    last_with_payment = max((call.job.part for call in draft.of_step(Step.SURCHARGE)), default=0)
+    numbers = range(len(order.edits) + 1, last_with_payment + 1)
     if not numbers:
         return False
     events: list[EditRequested | EditRefused] = []

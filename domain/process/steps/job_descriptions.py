@@ -7,16 +7,19 @@ from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 _CUSTOM_STEP_VERBS = {Step.CUSTOM: "run", Step.UNDO: "undo", Step.EXPIRE: "time out"}
-_STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID}
-"""The steps whose `part` selects a kind of job, such as `jobs.REFUND_APPROVAL`, and is no parcel number."""
+_PART_SUBJECTS = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}  # otherwise `JobKey.part` numbers a parcel
+_STEPS_WITHOUT_SUBJECT = {Step.EXPIRE, Step.CANCEL, Step.VOID}  # their `part` selects a kind of job; see `jobs.py`
 
 
 def describe_job(view: OrderView, job: JobKey) -> str:
-    """Return a verb phrase that names the job's custom step, parcel, return or edit."""
-    parcel = job.part - FIRST_TIMER_PART if job.step is Step.EXPIRE else job.part
-    task = task_of(view, parcel, job.ordinal) if job.step in _CUSTOM_STEP_VERBS else None
-    if task:
-        return f"{_CUSTOM_STEP_VERBS[job.step]} the step {task.label}"
-    subject = {Step.RETURN_LABEL: "return", Step.SURCHARGE: "edit"}.get(job.step, "parcel")
-    suffix = f" ({subject} {job.part})" if job.part and job.step not in _STEPS_WITHOUT_SUBJECT else ""
-    return DEFINITIONS[job.step].description + suffix
+    """Return a verb phrase that names the job's custom step, parcel, return or edit. Part 0 is the whole order."""
+    if job.step in _CUSTOM_STEP_VERBS:
+        # Holds and authorizations also have `expire` jobs. Their `parcel` is negative, so no custom step matches.
+        parcel = job.part - FIRST_TIMER_PART if job.step is Step.EXPIRE else job.part
+        if custom_step := task_of(view, parcel, job.ordinal):
+            return f"{_CUSTOM_STEP_VERBS[job.step]} the step {custom_step.label}"
+    description = DEFINITIONS[job.step].description
+    if not job.part or job.step in _STEPS_WITHOUT_SUBJECT:
+        return description
+    subject = _PART_SUBJECTS.get(job.step, "parcel")
+    return f"{description} ({subject} {job.part})"

@@ -1,9 +1,12 @@
 """The allocation step: split an order across warehouses, allocate stock and backorder out-of-stock units.
 
-Digital products need no stock, so the step marks them as delivered immediately.
+The step starts at `begin_allocate`. Its result is a "plan": the new parcels (`Assignment`s) and the backorders. Digital
+products need no stock, so the step marks them as delivered immediately. Other steps and commands keep the stock in line
+with the order through `end_plans`, `update_backorders` and `update_reservations`.
 
-Backordered units wait in one queue per SKU. An order's "place" is the time that determines its position there. Its
-"claim" is its entry: the units that it lacks, those in stock that it reserves, and the warehouses that it can use.
+Backordered units wait in one queue per SKU (`backorder_queue.py`). An order's "place" is the time that determines its
+position there. Its "claim", which is no customer's claim, is its entry: the units that it lacks, those in stock that it
+reserves, and the warehouses that it can use. A "paused" backorder has 0 units and only keeps the place.
 A warehouse is "tracked" if Orderwright counts its stock. An untracked one, such as a dropshipper, supplies any quantity
 of its configured SKUs, and has no queues.
 """
@@ -74,7 +77,8 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     demand, digital = split_physical_and_digital(order)
     pickup = _pickup_sender(view.placed, context)
     warehouses = candidate_warehouses(view, demand, context)
-    if pickup == "customer" and context.warehouses and not warehouses:
+    lacks_pickup_store = pickup == "customer" and context.warehouses and not warehouses
+    if lacks_pickup_store:
         return _hold_for_unknown_store(view, view.placed.pickup_at or context.warehouses[0].id, context)
     if order.awaits_added_units:  # prefer the warehouses at which the units can join a parcel
         with_parcel = set(_changeable_parcels(view, context).values())
@@ -83,15 +87,17 @@ def allocate(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if plan is None:
         return _hold_for_lack_of_warehouse(view, context)
 
-    claims = _claims(view, plan.backorders, warehouses, context) if plan.backorders else {}
+    claims = _claims_of_plan(view, plan.backorders, warehouses, context) if plan.backorders else {}
     has_progress = plan.parcels or plan.missing or digital  # `missing` units are cancelled instead of backordered
-    if order.plans and not has_progress and plan.backorders == order.backorders:  # the same result as last time
+    repeats_last_plan = order.plans and not has_progress and plan.backorders == order.backorders
+    if repeats_last_plan:
         result = _wait_for_stock(view, _update_queues(view, claims, context), context)
         return replace(result, wakes=_orders_behind_bundles(view, claims, context))
 
-    joined, new_parcels = _complete_waiting_parcels(view, plan.parcels, context)
+    # Put the units into existing or new parcels, allocate their stock, and update the queues.
+    joined, new_parcels = _join_existing_parcels(view, plan.parcels, context)
     if digital:
-        new_parcels = (*new_parcels, ("", digital))
+        new_parcels = (*new_parcels, ("", digital))  # a digital parcel has no warehouse
     first_number = max(view.fulfillments, default=0) + 1
     assignments = tuple(
         orders.Assignment(fulfillment_id=fulfillment_id(key.order_id, number), warehouse=warehouse, units=units)
@@ -118,7 +124,7 @@ def _was_queued_without_place(view: OrderView, context: Context) -> bool:
 def _record_place(view: OrderView, context: Context) -> StepResult:
     """Record the order's true age before it allocates, so that it takes no units from older orders."""
     demand, _ = split_physical_and_digital(view.order)
-    claims = _claims(view, view.order.backorders, candidate_warehouses(view, demand, context), context)
+    claims = _claims_of_plan(view, view.order.backorders, candidate_warehouses(view, demand, context), context)
     return StepResult(changes=_update_queues(view, claims, context), again_after=timedelta(0))
 
 
@@ -131,7 +137,7 @@ def _orders_behind_bundles(
     return tuple(other for sku in skus for other in context.stock.orders_behind_bundle(view.order_id, sku, tracked))
 
 
-def _complete_waiting_parcels(
+def _join_existing_parcels(
     view: OrderView, planned: Sequence[tuple[str, tuple[Units, ...]]], context: Context
 ) -> tuple[Changes, Sequence[tuple[str, tuple[Units, ...]]]]:
     """Put missing units back into their parcels, and let units that an edit added join one.
@@ -148,8 +154,8 @@ def _complete_waiting_parcels(
         parcel = view.fulfillments[number]
         unplaced = remaining.get(warehouse, ())
         restored = common_units(unplaced, parcel.missing) if order.delays_parcels else ()
-        new = tuple([item for item in subtract_units(unplaced, restored) if item.line in added_lines])
-        units = add_units(restored, new)
+        from_edit = tuple([item for item in subtract_units(unplaced, restored) if item.line in added_lines])
+        units = add_units(restored, from_edit)
         if not units:
             continue
         remaining[warehouse] = subtract_units(unplaced, units)
@@ -160,11 +166,11 @@ def _complete_waiting_parcels(
         if restored:
             event = fulfillments.UnitsRestored(units=restored, at=context.now)
             changes += on_fulfillment(view, number, fulfillments.Record(event=event))
-        if restored and parcel.packed:
+        if restored and parcel.packed:  # ask staff to add the units that the packed box lacks
             still_in_box = subtract_units(parcel.packed, parcel.units)
             changes += request_check(view, number, "addition", subtract_units(restored, still_in_box), context)
-        if new:
-            changes += add_to_parcel(view, number, new, context)
+        if from_edit:
+            changes += add_to_parcel(view, number, from_edit, context)
         if not parcel.is_untracked():
             changes += allocate_stock(view, added, context, additional=True)
     return changes, [(warehouse, units) for warehouse, units in remaining.items() if units]
@@ -271,7 +277,7 @@ def _places(view: OrderView, context: Context) -> dict[str, datetime]:
     places: dict[str, datetime] = {}
     if order.first_planned_at is None:
         return places
-    for item in order.backorders:
+    for item in order.backorders:  # a place that a queue has recorded takes precedence
         stream = stock_stream(item.warehouse, item.units.sku)
         since = context.stock[stream].claim_of(view.order_id).since if stream in context.stock else None
         if since:
@@ -391,7 +397,8 @@ def end_plans(view: OrderView, decided: Changes, context: Context) -> Changes:
     _, [event, *_] = decided[0]
     if not isinstance(event, orders.LinesCancelled | orders.AssignmentExtended | orders.OrderEdited):
         return ()
-    is_cancellation = not isinstance(event, orders.AssignmentExtended)
+    is_cancellation = not isinstance(event, orders.AssignmentExtended)  # that event moves units to another parcel
+    # The event lists the parcels that lose all units (`stood_down`), and what stays in the others (`reduced`).
     kept_by_parcel = dict.fromkeys(event.stood_down, ()) | {item.fulfillment_id: item.units for item in event.reduced}
     changes: Changes = ()
     for number, parcel in sorted(view.fulfillments.items()):
@@ -425,14 +432,14 @@ def update_backorders(
 ) -> Changes:
     """Update the queues to match the order's new `backorders`. It keeps the reserved units that are still `needed`."""
     places = _places(view, context)
-    last_place = _last_place(backorders, context)
+    at_end = _place_at_end(backorders, context)
     claims = {}
     for stream, missing in _quantities_by_stream(backorders).items():
         _, sku = warehouse_and_sku(stream)
         stock = context.stock[stream]
         still_needed = min(stock.backorders.get(view.order_id, 0), needed.get(sku, 0))
         quantity = max(missing, still_needed)
-        since = places.get(sku, last_place)
+        since = places.get(sku, at_end)
         claim = replace(stock.claim_of(view.order_id), since=since, reserved=quantity - missing)
         claims[stream] = stocks.Backorder(order_id=view.order_id, quantity=quantity, claim=claim)
     return _update_queues(view, claims, context)
@@ -477,17 +484,18 @@ def _is_stopped(view: OrderView) -> bool:
     return bool(view.order.holds) or is_stalled(view, "allocate")
 
 
-def _claims(
+def _claims_of_plan(
     view: OrderView, backorders: Sequence[orders.Backorder], warehouses: Sequence[Warehouse], context: Context
 ) -> dict[str, stocks.Backorder]:
     """Return a new plan's queue entries, by stream. A `ship-complete` order also reserves its units in stock."""
     placed = view.placed
     usable = sorted(_tracked(warehouses, context))
-    only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()
+    only_at = tuple(usable) if len(usable) < len(_tracked(context.warehouses, context)) else ()  # empty means any
     bundles = _waiting_bundles(placed, backorders)
     places = _places(view, context)
-    last_place = _last_place(backorders, context)
-    dropshipped = {sku for item in warehouses if item.id not in usable for sku in context.policy.setup_of(item.id).skus}
+    at_end = _place_at_end(backorders, context)
+    untracked = [context.policy.setup_of(warehouse.id) for warehouse in warehouses if warehouse.id not in usable]
+    dropshipped = {sku for setup in untracked for sku in setup.skus}
     needed = by_sku(split_physical_and_digital(view.order)[0]) if placed.policy is ShippingPolicy.COMPLETE else {}
     claims = {}
     for stream, missing in _quantities_by_stream(backorders).items():
@@ -495,7 +503,7 @@ def _claims(
         needs_no_stock = sku in dropshipped and sku not in bundles  # the supplier may lack a bundle's other parts
         quantity = missing if needs_no_stock else needed.get(sku, missing)
         claim = stocks.Claim(
-            since=places.get(sku, last_place),
+            since=places.get(sku, at_end),
             reserved=quantity - missing,
             only_at=only_at,
             bundle=bundles.get(sku, ()),
@@ -516,7 +524,7 @@ def _waiting_bundles(placed: orders.OrderPlaced, backorders: Sequence[orders.Bac
     return bundles
 
 
-def _last_place(backorders: Sequence[orders.Backorder], context: Context) -> datetime:
+def _place_at_end(backorders: Sequence[orders.Backorder], context: Context) -> datetime:
     """Return one place at the end of the queues of all these SKUs."""
     tracked = _tracked(context.warehouses, context)
     places = (context.stock.queue(item.units.sku, tracked).next_place(context.now) for item in backorders)
