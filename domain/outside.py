@@ -480,6 +480,8 @@ class ListedCall(Struct, frozen=True, kw_only=True, gc=False):
     reference: str
     amount: Money | None
     at: datetime
+    captured: Money | None = None
+    """The total captured from this authorization, if the list has no entries for captures. It is not stored."""
 
 
 class ParcelToCheck(Struct, frozen=True, kw_only=True):

@@ -20,7 +20,6 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import PAGE, iter_orders, read_views
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.feed.reader import Progress
-from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused, OrderwrightError, Poison, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
@@ -36,12 +35,6 @@ LOOK_BACK = timedelta(days=7)
 """The lists start this long before the last event, in case processes have already run on the restored database."""
 THREADS = 8
 RETRY_DELAYS_S = (0.2, 1.0, 3.0)
-_FROM_PAYMENT_STATE = (
-    payments.VoidedExternally,
-    payments.CapturedExternally,
-    payments.RefundedExternally,
-    payments.Disputed,
-)
 
 
 class Providers(Protocol):
@@ -121,7 +114,7 @@ class OrderRecovery:
         operations = self.providers.list_payments(since)
         listed = defaultdict[str, dict[str, ListedCall]](dict)
         earlier = [call for calls in restore.listed.values() for call in calls]
-        for source in (earlier, self._note_repeats(operations or ()), self.providers.list_labels(since)):
+        for source in (self._note_repeats(operations or ()), self.providers.list_labels(since), earlier):
             for call in self._unrecorded(source):
                 listed[order_of_key(call.key)].setdefault(call.key, call)
         by_order = {order_id: tuple(calls.values()) for order_id, calls in listed.items()}
@@ -219,16 +212,19 @@ class OrderRecovery:
 def _outcome(order_id: str, change: Transition) -> OrderOutcome | None:
     [check] = change.find(RecoveryChecked)
     holds = change.after.order.holds.keys() - (change.before.order.holds.keys() - {HoldReason.RECOVERY})
-    others = [event.summary() for _, event in change.events if isinstance(event, _FROM_PAYMENT_STATE)]
     if check.unconfirmed or (holds and not change.after.order.closed):
-        detail = "; ".join(check.doubts or [*check.found, *others])
+        detail = "; ".join(check.doubts or check.found)
         return OrderOutcome(order_id=order_id, result="review", detail=detail)
-    if check.found or others:
-        return OrderOutcome(order_id=order_id, result="recorded", detail="; ".join(check.found or others))
+    if check.found:
+        return OrderOutcome(order_id=order_id, result="recorded", detail="; ".join(check.found))
     return None
 
 
 def _describe(calls: Iterable[ListedCall]) -> str:
-    return ", ".join(
-        f"{call.operation} {f'{format_money(call.amount)} ' if call.amount else ''}({call.reference})" for call in calls
-    )
+    entries = []
+    for call in calls:
+        amount = f" {format_money(call.amount)}" if call.amount else ""
+        entries.append(f"{call.operation}{amount} ({call.reference})")
+        if call.captured:
+            entries.append(f"capture {format_money(call.captured)} ({call.reference})")
+    return ", ".join(entries)

@@ -193,7 +193,13 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     charge = _format(view, due) if due else "nothing more"
     if not view.has_unshipped_goods():
         return f"Nothing is left to ship or cancel, so release the order. That charges {charge}.", (release,)
-    effect = f"Releasing it ships the remaining goods and charges {charge}."
+    released = "all its holds" if len(view.order.holds) > 1 else "it"
+    effect = f"Releasing {released} ships the remaining goods and charges {charge}."
+    if due and view.payment.can_collect_nothing():
+        effect = (
+            "Its authorization has ended, so the goods ship only if you release all holds and a new authorization of "
+            f"{charge} succeeds."
+        )
     cancel = Action(ActionName.CANCEL_ORDER, view.order_id, when=Condition.CANCELLED_AFTER_BACKUP)
     unshipped = [n for n, parcel in view.fulfillments.items() if not (parcel.has_left() or parcel.stood_down)]
     if any(view.fulfillments[number].open for number in unshipped):
@@ -207,7 +213,10 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
     reports = _reports_if_left(view, unshipped)
     if_left = "If goods have left, report them as shipped."
     if view.order.to_plan():  # some units are in no parcel
-        if_left += " If no parcel has them, first repeat their stock deliveries, and have the recovery run again."
+        if_left = (
+            "If goods have left but are in no parcel, repeat their stock deliveries and have the recovery run again. "
+            "Then report any goods that have left as shipped."
+        )
     if view.payment.can_collect_nothing() or view.payment.recovered_refunds:  # a void or refund suggests a cancellation
         advice = f"{if_left} If the order was cancelled after the backup, cancel it again. {effect}"
         return advice, (*reports, cancel, release)
@@ -217,21 +226,21 @@ def _recovery_advice(view: OrderView, release: Action) -> Advice:  # noqa: PLR09
 
 def _unrecorded_shipment_advice(view: OrderView, shipped: list[int], unshipped: list[int], release: Action) -> Advice:
     """Advise reporting the parcels that `shipped` in the time that a restore lost, and whose contents are unknown."""
-    advice = (
-        f"The providers show a shipment as parcel {' and '.join(map(str, shipped))}, but not its contents, and the numbers "
-        "may differ now. Repeat any lost edit or cancellation. Then report each shipment separately, with its units and "
-        "tracking number, on the parcel that has those units now. If a warehouse is still picking one, wait until it leaves."
-    )
+    cause = f"The providers show a shipment as parcel {' and '.join(map(str, shipped))}, but not its contents."
     repeat_edit = Action(ActionName.REPEAT_EDIT, view.order_id, when=Condition.EDITED_AFTER_BACKUP)
     cancelled = [number for number, parcel in view.fulfillments.items() if number in shipped and parcel.stood_down]
     actions = (*_reports_if_left(view, unshipped + cancelled), repeat_edit)
-    if not view.order.to_plan():
-        return advice, actions
-    advice += (
-        " If any of those units is in no parcel, first repeat its stock delivery and release the order. It then plans its "
-        "parcels and is held again for your report."
-    )
-    return advice, (*actions, release)
+    if view.order.to_plan() and not (unshipped or cancelled):  # there is no parcel to report yet
+        steps = "First repeat any lost stock delivery, edit or cancellation, and release the order."
+        return f"{cause} {steps} It is then held again for your report of what shipped.", (*actions, release)
+    steps = "First repeat any lost edit or cancellation."
+    if view.order.to_plan():
+        steps += (
+            " If shipped units are in no parcel, repeat their stock delivery and release the order; it is held again."
+        )
+        actions = (*actions, release)
+    report = "Then report each shipment once it has left, with its units and tracking number"
+    return f"{cause} {steps} {report}, on the parcel that has those units now. Finally, release the order.", actions
 
 
 def _lost_paid_edit(view: OrderView) -> int:

@@ -88,6 +88,8 @@ def record_lost_calls(
     found = [call.describe() for call in draft.calls]
     found += [f"parcel {number} shipped" for number in response.shipped if not draft.of_step(Step.HAND_OVER, number)]
     draft, unexplained_refunds = _record_calls(draft, response)
+    if lost or is_confirmed:  # otherwise a failover may have lost nothing
+        found += draft.from_states
     predates_restore = is_confirmed and context.restore is not None and context.restore.is_later_than_order(view.placed)
     if lost or predates_restore:
         draft.doubts += _signs_of_a_change(draft.view, lost, erased=erased)

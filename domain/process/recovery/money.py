@@ -25,6 +25,12 @@ from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.streams import fulfillment_id, payment_stream
 
 STEPS = (Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.REFUND)
+_CHANGES_AT_PROVIDER = (
+    payments.VoidedExternally,
+    payments.CapturedExternally,
+    payments.RefundedExternally,
+    payments.Disputed,
+)
 _CONCLUDE = dict(zip(STEPS, (conclude_authorize, conclude_capture, conclude_void, conclude_refund), strict=True))
 
 
@@ -237,7 +243,10 @@ def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None
     view = draft.view
     now = draft.context.now
     if any(next(differences(view.order_id, view.payment, state, now), None) for state in states.values()):
-        draft.apply(compare(view, states, now))
+        changes = compare(view, states, now)
+        draft.apply(changes)
+        events = [event for _, stream_events in changes for event in stream_events]
+        draft.from_states = [event.summary() for event in events if isinstance(event, _CHANGES_AT_PROVIDER)]
         draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
 
 

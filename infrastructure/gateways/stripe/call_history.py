@@ -10,6 +10,7 @@ from itertools import chain, product
 from msgspec.structs import replace
 
 from orderwright.domain import outside
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Incident, Poison
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.outside import FindLostCalls, ListedCall, LostCall
@@ -39,13 +40,19 @@ def list_calls(client: Client, since: datetime) -> Iterator[ListedCall]:
         if tags.KEY in intent.metadata and not client.installation.is_foreign(intent.metadata):
             key = _original(intent.metadata[tags.KEY], encode_id(intent.metadata.get(tags.ORDER, "")))
             at = datetime.fromtimestamp(intent.created, UTC)
-            yield ListedCall(key=key, operation="authorize", reference=intent.id, amount=None, at=at)
+            is_open_or_paid = intent.status in {"requires_capture", "succeeded"}
+            amount = _listed_amount(intent.amount, intent.currency) if is_open_or_paid else None
+            captured = _listed_amount(intent.amount_received, intent.currency)
+            yield ListedCall(
+                key=key, operation="authorize", reference=intent.id, amount=amount, at=at, captured=captured
+            )
     for refund in client.list("refunds", Page[Refund], created, with_retries):
         if (key := refund.metadata.get(tags.KEY, "")) and not client.installation.is_foreign(refund.metadata):
             if key.startswith(_HASHED) and refund.payment_intent:
                 order = client.find(intent_path(refund.payment_intent), IntentSummary).metadata.get(tags.ORDER, "")
                 key = _original(key, encode_id(order))
-            yield ListedCall(key=key, operation="refund", reference=refund.id, amount=None, at=since)
+            amount = None if refund.status in {"failed", "canceled"} else _listed_amount(refund.amount, refund.currency)
+            yield ListedCall(key=key, operation="refund", reference=refund.id, amount=amount, at=since)
 
 
 def calls_of(client: Client, request: FindLostCalls, now: datetime) -> Iterator[LostCall]:
@@ -65,6 +72,10 @@ def calls_of(client: Client, request: FindLostCalls, now: datetime) -> Iterator[
         if intent.amount_received:
             yield from _last_capture(intent, request.order_id)
             yield from _refunds(client, intent, request.order_id)
+
+
+def _listed_amount(amount: int, currency: str) -> Money | None:
+    return from_stripe(amount, currency) if amount and currency.upper() in EXPONENTS else None
 
 
 def _intents_of_tokens(client: Client, request: FindLostCalls) -> Iterator[tuple[str, Intent]]:
