@@ -37,6 +37,8 @@ LEADER = """case rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"%s">>))
              case ra:members({Name, node()}, 2000) of {ok, _, {_, Leader}} -> Leader; _ -> none end;
   _ -> none
 end."""
+IS_CRITICAL = """lists:member(rabbit_misc:r(<<"/">>, queue, <<"%s">>),
+  [amqqueue:get_name(Q) || Q <- rabbit_quorum_queue:list_with_minimum_quorum()])."""
 CUT_OFF = "[begin erlang:set_cookie(N, wrong), erlang:disconnect_node(N) end || N <- ['%s']]."
 HEAL = "[begin erlang:set_cookie(N, '%s'), net_kernel:connect_node(N) end || N <- ['%s']]."
 
@@ -198,6 +200,10 @@ class RabbitCluster:
     @property
     def is_formed(self) -> bool:
         return all(self._visible_nodes(member) == len(self.members) for member in self.members)
+
+    def is_quorum_critical(self, member: RabbitMember, queue: str) -> bool:
+        """Return whether the queue needs `member` for its majority, as `check_if_node_is_quorum_critical` does."""
+        return self._try_evaluate(member, IS_CRITICAL % queue) != "false"
 
     def leader_of(self, queue: str) -> RabbitMember:
         """Return a quorum queue's leader, waiting until a majority of the nodes that report one agree."""

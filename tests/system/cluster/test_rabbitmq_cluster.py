@@ -92,12 +92,19 @@ def test_no_message_is_lost_when_the_leader_is_frozen(cluster: RabbitCluster, st
         leader.thaw()
     cluster.wait_until_formed()
     stream.await_progress()
+    # RabbitMQ can leave a resumed node partitioned, so that it never learns of new queues. The manual says to restart it.
+    leader.shut_down()
+    leader.start()
+    cluster.wait_until_formed()
+    stream.await_progress()
     assert stream.missing() == set()
     stream.report("the leader frozen")
 
 
 def test_no_message_is_lost_in_a_rolling_restart(cluster: RabbitCluster, stream: MessageStream) -> None:
+    """Follow the manual: stop a node only if the queue does not need it for a majority."""
     for member in cluster.members:
+        await_that(lambda member=member: not cluster.is_quorum_critical(member, stream.queue), within_s=TIMEOUT_S)
         member.shut_down()
         stream.await_progress()
         member.start()
