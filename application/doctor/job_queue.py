@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 MAX_OVERDUE_S = 60.0
 MAX_LISTED = 10
+NO_PROCESSES = Finding.ok("processes", "none running")
 STEPS = frozenset(Step)
 
 
@@ -29,8 +30,10 @@ def examine(
 
 def _processes(names: Sequence[str]) -> Finding:
     """List the running workers, relays and projectors."""
+    if not names:
+        return NO_PROCESSES
     more = f" and {len(names) - MAX_LISTED} more" if len(names) > MAX_LISTED else ""
-    return Finding.ok("processes", f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
+    return Finding.ok("processes", f"{', '.join(names[:MAX_LISTED])}{more}")
 
 
 def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]:
@@ -39,7 +42,7 @@ def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]
     yield Finding.ok("work list", why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
-        yield Finding.warn("oldest run", why, fix="start a worker with `orderwright worker`")
+        yield Finding.warn("oldest run", why, fix="start `orderwright run`, or add a worker with `orderwright worker`")
     if jobs.unfunded:
         yield Finding.fail(
             "carrier wallet",

@@ -5,7 +5,7 @@ resources that are close to their limits.
 """
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
@@ -43,11 +43,10 @@ def _append_only(*, guarded: bool) -> Finding:
     )
 
 
-def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
+def _privileges(unrestricted: Sequence[str]) -> Finding:
     """Report logins that can modify events. The trigger is not enough: owners and superusers can disable it."""
     if unrestricted:
-        logins = "; ".join(f"{name} ({', '.join(uses)})" for name, uses in unrestricted.items())
-        why = f"these logins have privileges to modify events: {logins}"
+        why = f"these logins have privileges to modify events: {', '.join(unrestricted)}"
         fix = (
             "give each process type its own database login with `orderwright migrate grants` "
             "(docs/operations/postgres.md)"

@@ -30,6 +30,7 @@ def doctor(
     """
     from orderwright.application.doctor import examine
     from orderwright.application.doctor.findings import check_title, guarantee_title
+    from orderwright.application.doctor.job_queue import NO_PROCESSES
     from orderwright.entrypoints.bootstrap.doctor import health_checks
 
     cli.use_dev_simulator()
@@ -38,6 +39,8 @@ def doctor(
     problems = [finding for finding in findings if finding.state != "ok"]
     if cli.output_format == "table":
         verdict = f"{len(problems)} of {len(findings)} checks found a problem" if problems else "All checks passed"
+        if NO_PROCESSES in findings:
+            verdict += ". No worker is running, so orders wait until you start `orderwright run`"
         print(f"{verdict}." if show_all else f"{verdict}. To see every check, add --all.")
         findings = [
             replace(finding, check=check_title(finding.check), promise=guarantee_title(finding.promise))

@@ -54,7 +54,7 @@ def error_message(error: BaseException) -> str:
         return "cannot start a thread; raise the limit (ulimit -u, systemd TasksMax= or the container's pids limit)"
     if is_privilege_error(error):
         advice = "run `orderwright migrate grants` as the schema owner, or connect as another database role"
-        return f"{str(error).splitlines()[0]}; {advice}"
+        return f"{str(error).splitlines()[0]}; {advice}. Only the schema owner can run `migrate up` and `replay`"
     return str(error)
 
 

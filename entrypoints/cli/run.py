@@ -12,7 +12,7 @@ from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, WithParent, exit_on_thread_error
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED, OK, error_message, exit_code
+from orderwright.entrypoints.cli.exit_codes import FAILED, OK, error_message, exit_code, is_privilege_error
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
 from orderwright.entrypoints.cli.web import Host, PortFile, print_addresses, require_web_extra
 from orderwright.entrypoints.process_tuning import raise_open_file_limit
@@ -146,5 +146,10 @@ def _report_outcome(cli: Cli, roles: "RoleGroup", *, finished: bool) -> int:
     if isinstance(error, OrderwrightError):
         cli.echo(f"orderwright: the {name} role failed: {error_message(error)}")
         return exit_code(error)
-    cli.echo(f"orderwright: the {name} role failed with {type(error).__name__}; see the stack trace in the log")
+    advice = "see the stack trace in the log"
+    if is_privilege_error(error):
+        advice = (
+            "connect as a member of the writer and projector roles of `migrate grants` (docs/operations/postgres.md)"
+        )
+    cli.echo(f"orderwright: the {name} role failed with {type(error).__name__}; {advice}")
     return FAILED

@@ -127,9 +127,9 @@ class HealthQueries:
         rows = self._rows("open_authorizations", {"limit": limit, "newest": newest})
         return [port.OpenAuthorization(*row) for row in rows]
 
-    def overprivileged_roles(self) -> dict[str, list[str]]:
-        """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
-        return dict(self._rows("overprivileged_roles"))
+    def overprivileged_roles(self) -> list[str]:
+        """Return the connected Orderwright roles that have privileges to modify events."""
+        return [name for (name,) in self._rows("overprivileged_roles")]
 
     def unexpected_grantees(self) -> list[str]:
         """Return the roles whose privileges on Orderwright's tables do not come from `migrate grants`."""

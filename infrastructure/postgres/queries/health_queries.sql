@@ -162,7 +162,7 @@ WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking'
 ORDER BY s.placed_position LIMIT %(limit)s
 
 -- name: overprivileged_roles
-SELECT a.usename::text, array_agg(DISTINCT a.application_name ORDER BY a.application_name)
+SELECT a.usename::text
 FROM pg_stat_activity a
 WHERE a.datname = current_database() AND a.application_name LIKE 'orderwright%%'
   AND has_table_privilege(a.usesysid, 'events', 'UPDATE, DELETE, TRUNCATE')

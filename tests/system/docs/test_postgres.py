@@ -67,10 +67,41 @@ def test_the_documented_roles_process_an_order_from_the_outbox_in_a_separate_sch
         await_closed(owner, 1)
         run(program, "projections wait order_summary")
         assert "A-1" in run(program, "orders list --stage closed", DATABASE_URL=login("ow_reader")).out
+        refused = program.call("migrate", "up", **writer)
+        assert "Only the schema owner can run `migrate up`" in refused.err
         execute(owner, "TRUNCATE stock_snapshots")
         findings = program.call(*PAGE.span("orderwright doctor --verify-all").split()[1:], "--json", **writer).json()
         assert [finding for finding in findings if finding["state"] == "fail"] == []
         assert execute(owner, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == []
+
+
+def test_run_needs_the_documented_login_in_both_roles(tmp_path, simulator):
+    with EmbeddedPostgres(tmp_path / "postgres") as server:
+        program = Program(tmp_path, {"DATABASE_URL": server.dsn, "ORDERWRIGHT_GATEWAY_URL": simulator.url})
+        run(program, "migrate up")
+        execute(server.dsn, *[block for block in PAGE.blocks("sql") if "ow_writer" in block])
+        run(program, *PAGE.shell_blocks_under("Roles and privileges"))
+        for role in ("ow_writer", "ow_broker", "ow_run"):
+            execute(server.dsn, f"ALTER ROLE {role} PASSWORD 'test'")
+
+        def login(role):
+            broker = f"pgmq://ow_broker:test@/orderwright?host={server.socket_directory}&port={server.port}"
+            return {
+                "DATABASE_URL": make_conninfo(server.dsn, user=role, password="test"),
+                "ORDERWRIGHT_BROKER_URL": broker,
+            }
+
+        run(program, "stock receive MAIN TEA 1 --delivery D-1", **login("ow_run"))
+        run(program, f"submit {order_file(tmp_path / 'orders.jsonl', 1)}", **login("ow_run"))
+        with program.running("run", "--port", "0", **login("ow_writer")) as refused:
+            assert refused.process.wait(60) == 1
+        assert refused.has_output("connect as a member of the writer and projector roles")
+        with program.running("run", "--port", "0", **login("ow_run")) as process:
+            await_closed(server.dsn, 1)
+            run(program, "projections wait order_summary")
+            assert "No worker is running" not in program.call("doctor").out
+            assert process.stop().code == 0
+        assert "No worker is running" in program.call("doctor").out
 
 
 @pytest.mark.night

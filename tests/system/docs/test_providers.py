@@ -1,7 +1,9 @@
 """Follow the guides to EasyPost, SMTP and Stripe against local fakes of those providers."""
 
+import json
 import shlex
 import ssl
+import subprocess
 import sys
 from contextlib import closing
 from threading import Barrier
@@ -88,6 +90,9 @@ def test_the_fake_stripe_starts_and_a_copied_database_gets_its_own_id(tmp_path, 
     with Program(tmp_path, {}, command=[sys.executable]).running(*arguments):
         await_that(lambda: program.call("reconcile").code == 0, interval_s=0.2)
         assert "test mode" in program.call("doctor", "--all").out
+        command = STRIPE.blocks("sh")[1].replace("12111", port)
+        payment = json.loads(subprocess.run(["sh", "-c", command], capture_output=True, check=True).stdout)
+        assert (payment["status"], payment["amount_capturable"]) == ("requires_capture", 2480)
 
 
 def both_orders_read_the_payment_first(account):

@@ -213,13 +213,13 @@ def test_security_definer_functions_set_their_search_path(database: str) -> None
 
 def test_doctor_reports_logins_that_can_modify_events(database: str, logins: Logins) -> None:
     reader, owner = HealthQueries(logins["reader"]), str(conninfo_to_dict(database)["user"])
-    assert reader.overprivileged_roles() == {}
+    assert reader.overprivileged_roles() == []
     with psycopg.connect(database, application_name="orderwright"):
-        assert reader.overprivileged_roles() == {owner: ["orderwright"]}
+        assert reader.overprivileged_roles() == [owner]
     with psycopg.connect(database, autocommit=True) as connection:
         writer = str(conninfo_to_dict(logins["writer"])["user"])
         connection.execute(sql.SQL("GRANT TRUNCATE ON events TO {}").format(sql.Identifier(writer)))
-    assert HealthQueries(logins["writer"]).overprivileged_roles() == {writer: ["orderwright doctor"]}
+    assert HealthQueries(logins["writer"]).overprivileged_roles() == [writer]
 
 
 def test_the_search_path_of_every_role_is_fixed(shared_logins: Logins) -> None:

@@ -38,7 +38,15 @@ def test_doctor_gives_its_verdict_first_and_lists_passed_checks_on_request(monke
     monkeypatch.setattr("orderwright.entrypoints.bootstrap.doctor.health_checks", lambda *_, **__: None)
     monkeypatch.setattr("orderwright.application.doctor.examine", lambda _: findings)
     assert CliRunner().invoke(app, ["doctor"]).output == "All checks passed. To see every check, add --all.\n"
-    findings.append(Finding(check="broker", state="fail", why="unreachable"))
+    assert "No worker is running" not in CliRunner().invoke(app, ["doctor", "--all"]).output
+    findings[:] = [Finding(check="processes", state="ok", why="none running")]
+    assert (
+        CliRunner().invoke(app, ["doctor"]).output.startswith("All checks passed. No worker is running, so orders wait")
+    )
+    findings[:] = [
+        Finding(check="fsync", state="ok", why="on"),
+        Finding(check="broker", state="fail", why="unreachable"),
+    ]
     result = CliRunner().invoke(app, ["doctor"])
     assert result.exit_code == 1
     assert result.stdout.startswith("1 of 2 checks found a problem.")
