@@ -66,20 +66,23 @@ def _outside_advice(view: OrderView) -> str:
     if _refunds_may_be_unrecorded(view):
         return "While the order waits, its refunds in the shop are not recorded. Refund there only what is still due."
     refunded = format_money(view.money(shop.refunded))
-    lowered = format_money(view.money(shop.last_read.unrefundable))  # some shops refund only up to their current total
     # `explained` is the part of the repaid debt that the shop's own refunds have paid.
     repaid_outside_shop = max(0, view.process.settled.get("outside", 0) - shop.last_read.explained)
+    # Some shops refund only up to their current total, so staff must repay a reduction of that total another way.
+    unrefundable = shop.last_read.unrefundable - repaid_outside_shop
     advice = (
         f"Refund it in the shop, which has refunded {refunded} so far, and enter the quantities of the goods that it "
         "still lists. If you pay another way, record it as settled."
     )
     if any(conflict.is_shipped for conflict in shop.conflicts):
         advice = "Refund nothing for goods that were shipped in the shop. Refund any others, then record it as settled."
-    elif shop.last_read.unrefundable > repaid_outside_shop:
+    elif unrefundable > 0:
+        lowered = format_money(view.money(unrefundable))
         advice = (
             f"Do not refund in the shop the {lowered} by which it lowered its total: repay that at the payment provider "
             "or by transfer. Refund any rest in the shop, then record it as settled."
         )
+    # Each of the remaining cases puts a check before that advice.
     if shop.last_read.status == "trashed":
         advice = f"If the order is in the shop's trash by mistake, restore it there. Otherwise: {advice}"
     if any(conflict.is_payment_in_doubt for conflict in shop.conflicts):

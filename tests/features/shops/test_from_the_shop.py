@@ -5,7 +5,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.commands import CancelOrder, ChangeAddress, ReleaseOrder
+from orderwright.commands import CancelOrder, ChangeAddress, ReleaseOrder, SettleMoneyOwed
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.imports import from_woocommerce
@@ -73,6 +73,20 @@ def test_changes_become_commands_and_leave_the_operators_changes_alone(connect):
     shop.settle()
     assert shop.view(order).order.closed == "cancelled"
     assert shop.emails() == []
+
+
+@only_woocommerce
+def test_the_advice_after_a_second_reduction_leaves_out_what_staff_have_repaid(connect):
+    shop = connect(settings=STAFF)
+    order = shop.order({"CUP": 3})
+    for quantity in (2, 1):
+        shop.fake.set_quantity(order, "CUP", quantity)
+        shop.settle()
+        [item] = shop.items(order)
+        owed = shop.problems(order)[0].partition(" is owed")[0]
+        assert f"Do not refund in the shop the {owed} " in item.action
+        shop.execute(SettleMoneyOwed, order, item=item.key, note="bank transfer")
+    assert shop.problems(order) == []
 
 
 def test_a_swap_within_the_paid_total_is_an_edit_and_a_higher_total_waits(connect, platform):
