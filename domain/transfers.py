@@ -69,6 +69,7 @@ class Transfer:
         origin = self.first.origin
         delivery = self.first.delivery
         is_returned = self.cancellation is not None and not self.cancellation.lost
+        # After any write-off at the origin, these may be the written-off units. They are booked, and a count decides.
         would_add_twice = is_returned and warehouse == origin and not self.is_origin_reduced
         if would_add_twice:
             raise CommandRefused(
@@ -93,7 +94,7 @@ class Transfer:
         origin = self.first.origin
         delivery = self.first.delivery
         resent = stocks.StockTransferred(quantity=units, delivery=delivery, destination=warehouse, by=by, at=at)
-        if self.cancellation:
+        if self.cancellation:  # it took the units back at the origin and wrote them off there, so undo both
             recovered = stocks.StockAdjusted(quantity=units, reason=f"found after transfer {delivery}", by=by, at=at)
             return [(origin, recovered), (origin, resent)]
         if warehouse == self.destination:

@@ -54,6 +54,7 @@ def match_edited_lines(view: OrderView, stored_ids: Sequence[str], shop_lines: S
 
     matches = dict(enumerate(stored_ids, 1))
     for line in lines:
+        # A line is imported (no `edit`), added in the shop (its own `line_id`), added here, or swapped (`replaces`).
         is_from_shop = not line.edit or (line.line_id and not line.replaces)
         if is_from_shop or not units[line.number]:
             continue
@@ -63,8 +64,9 @@ def match_edited_lines(view: OrderView, stored_ids: Sequence[str], shop_lines: S
         if has_own_line or (current_id and spare[current_id] >= 0):
             continue
         # A second swap inherits the ID from the import, although the line that it replaces may have moved since.
-        earlier_swaps = {matches.get(each.number) for each in lines if line.replaces and each.replaces == line.replaces}
-        candidates = same_sku + [other for other in shop_lines if other.id in earlier_swaps]
+        # The matches of all swaps of the same original line are therefore candidates too.
+        of_swaps = {matches.get(each.number) for each in lines if line.replaces and each.replaces == line.replaces}
+        candidates = same_sku + [other for other in shop_lines if other.id in of_swaps]
         fitting = [other for other in candidates if spare[other.id] - other.refunded >= units[line.number]]
         if not fitting and not current_id and len(same_sku) == 1:
             fitting = same_sku  # an operator added more units than the shop has

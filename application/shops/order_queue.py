@@ -108,7 +108,10 @@ class OrderQueue:
         """Report the order's parcels one by one, and then complete it.
 
         A row's `writing` is the intent: the number of the parcel that is being reported. `_reread` clears it in
-        `outcome.row` once the shop shows the parcel or `WRITE_TIME` has passed. An interruption keeps earlier failures.
+        `outcome.row` once the shop shows the parcel or `WRITE_TIME` has passed.
+
+        Only a finished run stores `outcome.row`, which also clears earlier failures. A wait, outage or error stores
+        `row_if_interrupted`, which keeps those failures and the latest intent. The next read decides whether to clear it.
         """
         row_if_interrupted = replace(outcome.row, failures=row_before_read.failures, problem=row_before_read.problem)
         try:

@@ -229,7 +229,7 @@ class Payment(Struct, frozen=True, kw_only=True):
 
     # Operations that the database lost in a restore. Such a refund is also in `external_refunds`.
     reserved_keys: frozenset[str] = frozenset()  # their idempotency keys
-    recovered_refunds: Mapping[str, str] = field(default_factory=dict)  # the request digest, by reference
+    recovered_refunds: Mapping[str, str] = field(default_factory=dict)  # the lost refunds: request digest by reference
 
     def needs_sync(self) -> bool:
         """Return whether the payment must be read from the provider now."""

@@ -84,6 +84,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = (Action(ActionName.CANCEL_ORDER, view.order_id),) if view.can_cancel() else ()
     or_cancel = ", or cancel the order" if cancel else ""
+    # The first match wins. Goods that may have shipped come first, and then holds whose cause lies in the shop or at the
+    # payment provider, because a release does not remove that cause.
     lost_shipments = unrecorded_parcels(view)
     if lost_shipments and reason is not HoldReason.RECOVERY:
         return _lost_shipment_advice(view, lost_shipments[0], release)
@@ -103,6 +105,7 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
         advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
         return f"{advice}{or_cancel}.", actions
+    # The advice below offers a cancellation. Only that for these two reasons also works without one.
     if not cancel and reason not in {HoldReason.RECOVERY, HoldReason.PAYMENT_REVIEW}:
         return "Nothing is left to cancel. Review the order, then release it.", (release,)
     if reason is HoldReason.INCORRECT_ADDRESS:

@@ -45,6 +45,7 @@ def unused_credit(view: OrderView) -> int:
     amounts = {**payment.captured, **payment.settled}
     # Parcel 0 holds the unused part of a prepayment, which paid for no goods.
     collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
+    # The capture of an edit's payment is recorded as an external capture, even if the edit was never applied.
     credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
     used = value.amount - collected  # the part of the paid parcels' value that no capture or settlement covered
     return max(0, credit - unapplied_surcharges(view) - used)
