@@ -120,7 +120,7 @@ def ignore_cancellations(view, edit):
         (BackorderQueue, "gainers", lambda *_: [], "liveness", 1),
         (allocation, "_places", lambda *_: {}, "overtaken", 5),
         (edits, "payment_must_wait", lambda _view: False, "early", 84),
-        (edits, "_spare", lambda _view: 0, "amount: edit", 9),
+        (edits, "_spare_money", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
         (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),
         (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit", 1),

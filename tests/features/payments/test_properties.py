@@ -118,7 +118,7 @@ BUGS = {
     "money owed is not listed": (21, "unlisted", order_problems, "order_items", hides("money_owed")),
 }
 EDIT_BUGS = {
-    "an edit needs no payment": (36, "release", edits, "_spare", returns(9999)),
+    "an edit needs no payment": (36, "release", edits, "_spare_money", returns(9999)),
     "a sync compares a payment that is being charged": (
         40,
         "ledger",
