@@ -55,6 +55,7 @@ TESTED = {
         "system/postgres/test_backup.py",
         "system/postgres/test_backup_guide.py",
         "system/deploy/test_one_server.py",
+        "system/docs/test_restore_rehearsal.py",
     ),
     "docs/operations/cluster.md": (
         8,
