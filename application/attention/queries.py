@@ -24,8 +24,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import NEEDS_PERSONAL_DATA, Action, ActionName
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Kind
 from orderwright.domain.process.stock.attention import unknown_sku_item
 from orderwright.domain.streams import order_stream, warehouse_and_sku
 from orderwright.domain.values import Money

@@ -6,7 +6,7 @@ from datetime import date, datetime
 from typing import Any, Literal, NamedTuple, Protocol, TypeVar
 
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.domain.process.core.actions import Action
+from orderwright.domain.process.core.attention_item import Action
 from orderwright.domain.process.stock.promise_dates import Supplies
 
 T = TypeVar("T")

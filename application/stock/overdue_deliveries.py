@@ -6,8 +6,7 @@ from datetime import date, datetime, timedelta, tzinfo
 from orderwright.application.projections.query_interface import AttentionRow, DeliveryRow, OverdueRow, ReadModels
 from orderwright.application.time_input import start_of_day
 from orderwright.domain.event_summary_formatting import format_count
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Kind
 
 MAX_TRANSIT = timedelta(days=14)
 """A transfer without a date is overdue after this time."""

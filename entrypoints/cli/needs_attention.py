@@ -113,7 +113,7 @@ def print_items(cli: Cli, rows: list[dict[str, Any]]) -> None:
 
 def command_lines(row: dict[str, Any]) -> list[str]:
     """Return the commands of an item's row, the recommended one first. A shell comment gives a command's condition."""
-    from orderwright.domain.process.core.actions import Condition
+    from orderwright.domain.process.core.attention_item import Condition
 
     conditions = {row["command"]: None} | {action["command"]: action["when"] for action in row["actions"]}
     return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in conditions.items()]

@@ -13,7 +13,7 @@ from orderwright.application.payments.commands import WithdrawRefund
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Action, ActionName
 from orderwright.domain.values import by_line
 from tests.kit.orders import OSLO
 

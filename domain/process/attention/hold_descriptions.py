@@ -13,7 +13,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts

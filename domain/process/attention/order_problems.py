@@ -11,8 +11,15 @@ from orderwright.domain.event_summary_formatting import format_time, format_unit
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
-from orderwright.domain.process.core.actions import Action, ActionName, Advice, after_erasure
-from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import (
+    Action,
+    ActionName,
+    Advice,
+    Item,
+    Kind,
+    after_erasure,
+    dismiss_action,
+)
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import attention as custom_steps
 from orderwright.domain.process.edits import attention as edits

@@ -1,13 +1,179 @@
-"""An entry of the needs-attention list. Each subject finds its own entries in its `attention.py`."""
+"""An entry of the needs-attention list, the actions that it recommends, and the CLI command of each action.
 
-from enum import StrEnum
+Each subject finds its own entries in its `attention.py`.
+
+An item's actions are alternatives, with the recommended one first. An action with a condition applies only if that
+condition is true, and then takes precedence over the actions without one and over later conditions. The `attention`
+read model stores actions, so they contain no personal data.
+"""
+
+import shlex
+from enum import StrEnum, auto
 
 from msgspec import Struct
 
-from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.id_encoding import shell_quote_id
+from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.values import Money
+from orderwright.domain.returns import EarlierRefunds
+from orderwright.domain.values import Money, Units
+
+
+class ActionName(StrEnum):
+    """What an operator does. `_COMMANDS` shows the arguments of each action."""
+
+    SHOW_ORDER = auto()
+    DISMISS = auto()
+    SETTLE = auto()
+    RELEASE_HOLD = auto()
+    CANCEL_ORDER = auto()
+    CHANGE_ADDRESS = auto()
+    SWAP_SKU = auto()
+    REPEAT_EDIT = auto()
+    CHANGE_PAYMENT_METHOD = auto()
+    CHARGE_AGAIN = auto()
+    RECORD_PAID_ELSEWHERE = auto()
+    WRITE_OFF_PAYMENT = auto()
+    REFUND_AMOUNT = auto()
+    REFUND_UNITS = auto()
+    REFUND_ALL = auto()
+    WITHDRAW_REFUND = auto()
+    REVIEW_FAILED_REFUNDS = auto()
+    REPORT_SHIPPED = auto()
+    UNPACK_PARCEL = auto()
+    SET_PARCEL_DETAILS = auto()
+    RECORD_DELIVERED = auto()
+    RECORD_LOST = auto()
+    RECORD_RETURNED = auto()
+    RESHIP_PARCEL = auto()
+    REFUND_PARCEL = auto()
+    CLOSE_PARCEL = auto()
+    RETURN_UNBILLED = auto()
+    APPROVE_RETURN = auto()
+    REJECT_RETURN = auto()
+    CANCEL_RETURN = auto()
+    RECEIVE_RETURN = auto()
+    BUY_RETURN_LABEL = auto()
+    REFUND_RETURN = auto()
+    EXCHANGE_RETURN = auto()
+    CLOSE_RETURN = auto()
+    REFUND_REPLACEMENT = auto()
+    RESEND_REPLACEMENT = auto()
+    CLOSE_REPLACEMENT = auto()
+    RETRY_STEP = auto()
+    COMPLETE_STEP = auto()
+    SKIP_STEP = auto()
+    COUNT_STOCK = auto()
+    WRITE_OFF_STOCK = auto()
+    EXPECT_STOCK = auto()
+    SHOW_DELIVERY = auto()
+    RECEIVE_DELIVERY = auto()
+    MOVE_DELIVERY = auto()
+    CANCEL_DELIVERY = auto()
+    CANCEL_LOST_TRANSFER = auto()
+    CANCEL_RETURNED_TRANSFER = auto()
+    SHOW_DEAD_LETTER = auto()
+    RESTORE_DEAD_LETTER = auto()
+    SHOW_BREAKER = auto()
+    END_BREAKER_OVERRIDE = auto()
+    CHECK_SHOP = auto()
+    SYNC_SHOP = auto()
+    RUN_DOCTOR = auto()
+
+
+class Condition(StrEnum):
+    """A fact that only a person can establish."""
+
+    PARCEL_LEFT = auto()
+    PARCEL_LACKED_UNITS = auto()
+    STOCK_IS_WRONG = auto()
+    SHIP_REGARDLESS = auto()
+    UNRELATED_REFUND = auto()
+    CANCELLED_AFTER_BACKUP = auto()
+    EDITED_AFTER_BACKUP = auto()
+    REFUND_WAS_PAID = auto()
+    NOT_CAPTURED = auto()
+    GOODS_ARE_BACK = auto()
+    UNRELATED_REFUND_AND_GOODS_BACK = auto()
+    NOT_CAPTURED_AND_GOODS_BACK = auto()
+
+    @property
+    def clause(self) -> str:
+        """The words that follow "if"."""
+        return _CLAUSES[self]
+
+
+class Action(Struct, frozen=True, omit_defaults=True):
+    """An action and its arguments. The order ID and the SKUs are encoded.
+
+    - `item`: the key of the item to dismiss or settle, or of a custom step's run.
+    - `number`: the number of a return, a refund, a dead letter or an edit.
+    - `service`: the name of a circuit breaker or of a connected shop.
+    - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
+    - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
+    - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
+    - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
+    - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
+    """
+
+    name: ActionName
+    order_id: str = ""
+    item: str = ""
+    parcel: int = 0
+    number: int = 0
+    step: str = ""
+    hold: str = ""
+    reason: str = ""
+    amount: Money | None = None
+    units: tuple[Units, ...] = ()
+    earlier_refunds: EarlierRefunds | None = None
+    warehouse: str = ""
+    sku: str = ""
+    quantity: int = 0
+    delivery: str = ""
+    service: str = ""
+    needs_tracking: bool = False
+    restock: bool = False
+    when: Condition | None = None
+    then_dismiss: bool = False
+
+    @property
+    def command(self) -> str:
+        """The CLI command. The operator replaces `...` and the words in capital letters."""
+        arguments = {
+            "order": shell_quote_id(self.order_id),
+            "order_filter": f"order={self.order_id}",
+            "item": shlex.quote(self.item),
+            "parcel": self.parcel,
+            "parcel_option": f"--parcel {self.parcel}" if self.parcel else "",
+            "number": self.number,
+            "step": self.step,
+            "hold": f"--reason {self.reason}" if self.reason else f"--name {self.hold}",
+            "reason": self.reason,
+            "problem": f"--problem {self.reason}" if self.reason else "",
+            "amount": major_units(self.amount.amount, self.amount.currency) if self.amount else "",
+            "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
+            "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
+            "tracking": "--tracking NUMBER" if self.needs_tracking else "",
+            "restock": "--restock" if self.restock else "",
+            "warehouse": self.warehouse or "WAREHOUSE",
+            "sku": shell_quote_id(self.sku),
+            "quantity": self.quantity,
+            "delivery": shlex.quote(self.delivery),
+            "service": self.service,
+        }
+        words = [word.format_map(arguments) for word in _COMMANDS[self.name].split()]
+        return " ".join(["orderwright", *filter(None, words)])
+
+
+Advice = tuple[str, tuple[Action, ...]]
+"""The next step in words, and as actions."""
+
+NEEDS_PERSONAL_DATA = frozenset(
+    {ActionName.CHARGE_AGAIN, ActionName.CHANGE_PAYMENT_METHOD, ActionName.CHANGE_ADDRESS, ActionName.BUY_RETURN_LABEL}
+    | {ActionName.RESHIP_PARCEL, ActionName.EXCHANGE_RETURN, ActionName.RESEND_REPLACEMENT}
+)
 
 
 class Kind(StrEnum):
@@ -43,20 +209,6 @@ class Kind(StrEnum):
         return _LABELS.get(self) or self.replace("_", " ").capitalize()
 
 
-_LABELS = {
-    Kind.UNPAID: "Shipped, not paid",
-    Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
-    Kind.UNDELIVERED: "Lost or returned",
-    Kind.SHOP_CHANGE: "Changed in the shop",
-    Kind.SHOP_SYNC: "Not synchronized",
-    Kind.EDIT: "Edit not applied",
-    Kind.HOLD: "On hold",
-    Kind.UNKNOWN_SKU: "Not stocked",
-    Kind.DISCARDED: "Discarded dead letter",
-    Kind.BREAKER: "Circuit breaker",
-}
-
-
 class Item(Struct, frozen=True, kw_only=True):
     """One problem of an order. The texts contain no personal data.
 
@@ -85,5 +237,103 @@ class Item(Struct, frozen=True, kw_only=True):
         return any(action.name is ActionName.DISMISS for action in self.actions)
 
 
+def after_erasure(order_id: str, words: str, actions: tuple[Action, ...]) -> Advice:
+    """Omit the actions that need the customer's payment token or address, and say why. `words` must not name them."""
+    possible = tuple(action for action in actions if action.name not in NEEDS_PERSONAL_DATA)
+    if possible == actions:
+        return words, actions
+    words += " The customer's data was erased, so you can no longer charge the customer, ship goods or buy a label."
+    return words, possible or (Action(ActionName.SHOW_ORDER, order_id),)
+
+
 def dismiss_action(view: OrderView, key: str) -> Action:
     return Action(ActionName.DISMISS, view.order_id, item=key)
+
+
+_CLAUSES = {
+    Condition.PARCEL_LEFT: "the goods have left",
+    Condition.PARCEL_LACKED_UNITS: "the parcel lacked the units",
+    Condition.STOCK_IS_WRONG: "the recorded stock is wrong",
+    Condition.SHIP_REGARDLESS: "the goods must ship regardless",
+    Condition.UNRELATED_REFUND: "the money that the customer already got back was for something else",
+    Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
+    Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
+    Condition.REFUND_WAS_PAID: "the customer already got this refund",
+    Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
+    Condition.GOODS_ARE_BACK: "the goods are back and sellable, and no count or adjustment has added them to the stock",
+    Condition.UNRELATED_REFUND_AND_GOODS_BACK: "the earlier refund was for something else, and you can restock the goods",
+    Condition.NOT_CAPTURED_AND_GOODS_BACK: "the original was paid elsewhere or written off, and you can restock the goods",
+}
+_COMMANDS = {
+    ActionName.SHOW_ORDER: "orders show {order}",
+    ActionName.DISMISS: "attention dismiss {order} {item} --reason ...",
+    ActionName.SETTLE: "attention settle {order} {item} --reason ...",
+    ActionName.RELEASE_HOLD: "orders release {order} {hold}",
+    ActionName.CANCEL_ORDER: "orders cancel {order} --reason other",
+    ActionName.CHANGE_ADDRESS: "orders change {order} --ship-to FILE",
+    ActionName.SWAP_SKU: "orders edit {order} --swap LINE:SKU",
+    ActionName.REPEAT_EDIT: "orders edit {order} ...",
+    ActionName.CHANGE_PAYMENT_METHOD: "orders change {order} --payment-token-file FILE",
+    ActionName.CHARGE_AGAIN: "orders collect {order} --how again",
+    ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere",
+    ActionName.WRITE_OFF_PAYMENT: "orders collect {order} --how written-off",
+    ActionName.REFUND_AMOUNT: "payments refund {order} --amount {amount}",
+    ActionName.REFUND_UNITS: "payments refund {order} {lines} --reason {reason}",
+    ActionName.REFUND_ALL: "payments refund {order} --all",
+    ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",
+    ActionName.REVIEW_FAILED_REFUNDS: "dlq list {order_filter} step=refund",
+    ActionName.REPORT_SHIPPED: "parcels shipped {order} {parcel_option} --line LINE:QUANTITY {tracking}",
+    ActionName.UNPACK_PARCEL: "parcels unpack {order} {parcel_option}",
+    ActionName.SET_PARCEL_DETAILS: "parcels set-details {order} {parcel_option} --weight-g GRAMS",
+    ActionName.RECORD_DELIVERED: "orders parcel {order} {parcel} delivered",
+    ActionName.RECORD_LOST: "orders parcel {order} {parcel} lost",
+    ActionName.RECORD_RETURNED: "orders parcel {order} {parcel} returned",
+    ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines} {earlier} {restock}",
+    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines} {earlier} {restock}",
+    ActionName.CLOSE_PARCEL: "parcels close {order} {parcel_option} {lines} {restock}",
+    ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
+    ActionName.APPROVE_RETURN: "returns approve {order} {number}",
+    ActionName.REJECT_RETURN: "returns reject {order} {number}",
+    ActionName.CANCEL_RETURN: "returns cancel {order} {number}",
+    ActionName.RECEIVE_RETURN: "returns receive {order} {number} --restock --no-refund",
+    ActionName.BUY_RETURN_LABEL: "returns buy-label {order} {number}",
+    ActionName.REFUND_RETURN: "returns settle {order} {number} --refund {earlier}",
+    ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange {earlier}",
+    ActionName.CLOSE_RETURN: "returns settle {order} {number} --no-refund",
+    ActionName.REFUND_REPLACEMENT: "returns resolve-cancelled {order} --refund",
+    ActionName.RESEND_REPLACEMENT: "returns resolve-cancelled {order} --exchange",
+    ActionName.CLOSE_REPLACEMENT: "returns resolve-cancelled {order} --no-refund",
+    ActionName.RETRY_STEP: "steps retry {order} {step} {parcel_option}",
+    ActionName.COMPLETE_STEP: "steps complete {order} {step} {parcel_option}",
+    ActionName.SKIP_STEP: "steps skip {order} {step} {parcel_option} --reason ...",
+    ActionName.COUNT_STOCK: "stock count {warehouse} {sku} QUANTITY",
+    ActionName.WRITE_OFF_STOCK: "stock adjust {warehouse} {sku} -{quantity} --reason ...",
+    ActionName.EXPECT_STOCK: "stock expect {warehouse} {sku} QUANTITY --delivery ID",
+    ActionName.SHOW_DELIVERY: "stock incoming --delivery {delivery}",
+    ActionName.RECEIVE_DELIVERY: "stock receive {warehouse} SKU QUANTITY --delivery {delivery}",
+    ActionName.MOVE_DELIVERY: "stock expect --delivery {delivery} --date DATE",
+    ActionName.CANCEL_DELIVERY: "stock cancel-incoming --delivery {delivery}",
+    ActionName.CANCEL_LOST_TRANSFER: "stock cancel-incoming --delivery {delivery} --lost",
+    ActionName.CANCEL_RETURNED_TRANSFER: "stock cancel-incoming --delivery {delivery} --returned",
+    ActionName.SHOW_DEAD_LETTER: "dlq show {number}",
+    ActionName.RESTORE_DEAD_LETTER: "dlq restore {number} --reason ...",
+    ActionName.SHOW_BREAKER: "breakers history {service}",
+    ActionName.END_BREAKER_OVERRIDE: "breakers auto {service} --reason ...",
+    ActionName.CHECK_SHOP: "shops check {service}",
+    ActionName.SYNC_SHOP: "shops sync {service}",
+    ActionName.RUN_DOCTOR: "doctor",
+}
+
+
+_LABELS = {
+    Kind.UNPAID: "Shipped, not paid",
+    Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
+    Kind.UNDELIVERED: "Lost or returned",
+    Kind.SHOP_CHANGE: "Changed in the shop",
+    Kind.SHOP_SYNC: "Not synchronized",
+    Kind.EDIT: "Edit not applied",
+    Kind.HOLD: "On hold",
+    Kind.UNKNOWN_SKU: "Not stocked",
+    Kind.DISCARDED: "Discarded dead letter",
+    Kind.BREAKER: "Circuit breaker",
+}

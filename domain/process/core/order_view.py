@@ -81,7 +81,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
     """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0.
 
     No event shows that the customer's data was erased, so the needs-attention queries set `is_erased`. If it is set,
-    the rules change only the advice text; `actions.after_erasure` removes the actions that need that data.
+    the rules change only the advice text; `after_erasure` removes the actions that need that data.
     """
 
     order_id: str

@@ -2,8 +2,7 @@
 
 from collections.abc import Iterator
 
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import progress
 

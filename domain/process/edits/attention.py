@@ -8,8 +8,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.values import by_line
 

@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment.state import Share
-from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
-from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView

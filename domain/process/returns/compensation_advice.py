@@ -4,14 +4,14 @@ A dispute, an earlier refund or a refund whose outcome is unknown can already ha
 
 Advice is a text (`words`) and alternative actions, with the recommended one first. An action with `when` takes
 precedence if the operator finds that condition true. If `view.is_erased`, the text omits replacements, and
-`actions.after_erasure` later removes their actions. Only a replacement order has a `view.returns.link`.
+`after_erasure` later removes their actions. Only a replacement order has a `view.returns.link`.
 """
 
 from collections import Counter
 
 from msgspec.structs import replace
 
-from orderwright.domain.process.core.actions import Action, ActionName, Advice, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.money_owed import wait_for_payment
 from orderwright.domain.process.payments.refunds import refundable_units

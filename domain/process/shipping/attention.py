@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
-from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.attention import collect_actions
 from orderwright.domain.process.shipping import goods_checks, surplus

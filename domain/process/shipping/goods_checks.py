@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import CheckRequested, Fulfillment
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.process.core.check_requests import (
     CHANGE_CAUSES,
     CONTENT_CAUSES,

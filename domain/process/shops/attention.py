@@ -4,8 +4,7 @@ from collections.abc import Iterator
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
-from orderwright.domain.process.core.attention_item import Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts

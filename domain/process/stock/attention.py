@@ -3,8 +3,7 @@
 from collections.abc import Mapping
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.process.core.attention_item import Item, Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Action, ActionName
 
 
 class Button(NamedTuple):

@@ -13,8 +13,7 @@ from jinja2.runtime import Context
 from orderwright.application.attention.queries import AttentionItem
 from orderwright.application.queries.display_formatting import describe_service
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.core.actions import ActionName
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import ActionName, Kind
 from orderwright.entrypoints.web.dashboard.formatting import protect, readable
 from orderwright.entrypoints.web.dashboard.request_context import RequestContext
 

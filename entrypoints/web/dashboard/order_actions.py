@@ -9,8 +9,7 @@ from orderwright.application.shipping.pick_list import reason_not_to_ship
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
-from orderwright.domain.process.core.actions import Action
-from orderwright.domain.process.core.attention_item import Item
+from orderwright.domain.process.core.attention_item import Action, Item
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.surplus import cancelled_surplus

@@ -14,7 +14,7 @@ from psycopg.sql import SQL
 from orderwright.application.projections import query_interface
 from orderwright.application.projections.order_stages import OPEN_STAGES, STAGES
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.domain.process.core.actions import Action
+from orderwright.domain.process.core.attention_item import Action
 from orderwright.domain.process.stock.promise_dates import Arrival, Place, Queued, Supplies, Supply
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import parse_stream

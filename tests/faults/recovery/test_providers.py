@@ -13,7 +13,7 @@ from orderwright.application.settings.startup_settings import load
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_cause
-from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.attention_item import Condition
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.values import Address, by_line
 from orderwright.infrastructure.gateways.adapter_selection import build_router

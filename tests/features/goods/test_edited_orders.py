@@ -10,7 +10,7 @@ from orderwright.domain.fulfillment import CheckRequested, Fulfillment, UnitsRen
 from orderwright.domain.fulfillment.state import evolve
 from orderwright.domain.payment import ParcelSettled
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.attention_item import ActionName, Condition
 from orderwright.domain.values import Units, add_units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.kit.clerk import Clerk

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.attention_item import Condition
 from tests.kit.payments.scenario import Scenario, run
 from tests.kit.payments.storage import ORDER
 

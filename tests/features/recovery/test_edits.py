@@ -8,7 +8,7 @@ from msgspec import structs
 from orderwright import commands as c
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
-from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.attention_item import ActionName, Condition
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.shop.restorable import STRIPE
 

@@ -8,7 +8,7 @@ from msgspec import structs
 
 from orderwright import commands as c
 from orderwright.domain.order import SettledElsewhere
-from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.attention_item import Condition
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
 from tests.features.recovery.dead_letters import confirm
 from tests.kit.clerk import Clerk, Facts

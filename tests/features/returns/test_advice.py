@@ -11,7 +11,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.actions import Condition
+from orderwright.domain.process.core.attention_item import Condition
 from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.values import by_line
 from tests.kit.clerk import Clerk, Facts

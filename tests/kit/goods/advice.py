@@ -4,8 +4,7 @@ from collections import Counter
 from dataclasses import replace
 
 from orderwright import commands as c
-from orderwright.domain.process.core.actions import ActionName, Condition
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import ActionName, Condition, Kind
 from orderwright.domain.values import by_line
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.goods.purchase import by_sku

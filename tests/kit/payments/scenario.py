@@ -26,7 +26,7 @@ from orderwright.domain.order import OrderEdited, SettledElsewhere
 from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process import OrderView, Policy, extend
 from orderwright.domain.process.attention import order_problems
-from orderwright.domain.process.core.actions import ActionName
+from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook

@@ -15,8 +15,7 @@ from msgspec.structs import replace
 from orderwright import commands as c
 from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.process.core.actions import ActionName, Condition
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import ActionName, Condition, Kind
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.bootstrap import shops
 from tests.kit.clerk import Facts

@@ -7,7 +7,7 @@ import typer.main
 from werkzeug.routing import Map, Rule
 
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.values import Money, Units
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons

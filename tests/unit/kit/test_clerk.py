@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright import commands as c
-from orderwright.domain.process.core.actions import Action, ActionName
+from orderwright.domain.process.core.attention_item import Action, ActionName
 from tests.kit.clerk import Clerk
 from tests.kit.shop.shop import Shop
 

@@ -6,7 +6,7 @@ from urllib.parse import urlencode
 import pytest
 
 from orderwright import commands
-from orderwright.domain.process.core.actions import Action, ActionName, Condition
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition
 from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.kit.postgres.projections import catch_up

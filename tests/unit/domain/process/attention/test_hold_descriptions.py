@@ -11,7 +11,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.process import RecoveryChecked
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
-from orderwright.domain.process.core.actions import ActionName, Condition
+from orderwright.domain.process.core.attention_item import ActionName, Condition
 from orderwright.domain.process.core.shop_connection import STATUS_HOLD, ShopConflictDetected, ShopOrderRead
 from tests.kit.orders import CUPS, NOON, POT, an_order, assigned, eur, units
 from tests.kit.views import APPROVED, authorized, captured, handed_over, labelled, parcel, planned, view_after

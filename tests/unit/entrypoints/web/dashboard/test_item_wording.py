@@ -9,8 +9,7 @@ import pytest
 
 from orderwright.application.attention.queries import AttentionItem
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.process.core.actions import Action, ActionName
-from orderwright.domain.process.core.attention_item import Kind
+from orderwright.domain.process.core.attention_item import Action, ActionName, Kind
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, protect_user_texts
 from tests.kit.paths import ROOT
