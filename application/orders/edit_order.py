@@ -30,8 +30,8 @@ from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
 from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import to_refund, to_release
 from orderwright.domain.process.payments.capture_amounts import value_remaining
-from orderwright.domain.process.payments.forecast import to_refund, to_release
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream

@@ -12,9 +12,8 @@ from orderwright.application.commands.result import Effect
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.payments.balance import balance, refunds_due
+from orderwright.domain.process.payments.balance import balance, funding, refunds_due, to_charge, to_refund, to_release
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
-from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund, to_release
 from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
 from orderwright.domain.values import Money, Units
 

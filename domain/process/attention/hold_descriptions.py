@@ -18,9 +18,8 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.attention import is_unverified
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.balance import balance, funding, to_charge, to_refund
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
-from orderwright.domain.process.payments.forecast import funding, to_charge, to_refund
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
 

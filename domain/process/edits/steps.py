@@ -28,7 +28,7 @@ from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import sync_step
+from orderwright.domain.process.payments import sync
 from orderwright.domain.process.payments.timing import sync_ordinal
 from orderwright.domain.streams import order_stream, payment_stream
 from orderwright.domain.values import Money, subtract_units
@@ -45,17 +45,17 @@ def finish_edit(view: OrderView, context: Context) -> Changes:
     surcharge = view.payment.surcharges.get(edit.number)
     # The customer may have paid at the checkout although the edit never used that payment. A sync finds the money.
     may_be_paid = surcharge is None and edit.token.startswith(context.policy.paid_before)
-    sync = sync_step.request_sync(view, "an edit did not use its payment", context) if may_be_paid else ()
+    sync_request = sync.request_sync(view, "an edit did not use its payment", context) if may_be_paid else ()
     if action != "apply":
         code = surcharge.code if surcharge and action == "payment_failed" else ""
         refused = EditRefused(number=edit.number, reason=action, code=code, at=context.now)
-        return ((stream, (refused,)), *_refund_surcharge(view, surcharge, context), *sync)
-    return edit_goods.apply(view, edit, context) + sync
+        return ((stream, (refused,)), *_refund_surcharge(view, surcharge, context), *sync_request)
+    return edit_goods.apply(view, edit, context) + sync_request
 
 
 def conclude_sync(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
     """Record the provider's payment states, then refuse an edit whose payment they show to be in use."""
-    result = sync_step.conclude_sync(view, key, response, context)
+    result = sync.conclude_sync(view, key, response, context)
     is_outdated = key.ordinal != sync_ordinal(view)  # the payment has changed since the sync was scheduled
     if is_outdated or not isinstance(response, outside.PaymentStates):
         return result
@@ -219,7 +219,7 @@ def _sync_after_last_call(view: OrderView, changes: Changes, context: Context) -
     view = after(view, changes)
     if view.payment.unsettled_surcharges():
         return ()
-    return sync_step.request_sync(view, "the payment of an edit ended", context)
+    return sync.request_sync(view, "the payment of an edit ended", context)
 
 
 def _authorization_result(

@@ -1,9 +1,13 @@
 """Compare the amount that a customer paid for an order with the value of the order's goods.
 
+The functions that take a `value` predict the amounts to charge, void and refund if goods ship or are cancelled. Integer
+amounts are in minor units.
+
 An "external" capture or refund was made directly at the payment provider. "Credit" is money from external captures and
 from the payments for edits. A "prepayment" was captured by the shop's checkout; if its amount was wrong, it is a
-"rejected payment" and counts as credit. A "share" is the part of an approved refund that is paid from one capture. If
-a share fails, an external refund or a lost dispute can "replace" it by paying the customer that money.
+"rejected payment" and counts as credit. Both credit and a prepayment pay for goods without a further charge. A "share"
+is the part of an approved refund that is paid from one capture. If a share fails, an external refund or a lost dispute
+can "replace" it by paying the customer that money.
 """
 
 from collections.abc import Iterator
@@ -48,6 +52,20 @@ class Balance:
     shortfall: int
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Funding:
+    """The value of goods to ship, split by payment status.
+
+    `charged` is still to be charged, and `prepaid` was paid in advance. `unpaid` was also paid in advance, but the
+    customer got it back through a chargeback or a refund issued directly at the payment provider, or is owed it
+    because that refund failed.
+    """
+
+    charged: int
+    prepaid: int
+    unpaid: int
+
+
 def balance(view: OrderView) -> Balance:
     payment = view.payment
     shipped = value_handed_over(view)
@@ -74,14 +92,6 @@ def balance(view: OrderView) -> Balance:
         overpaid=max(0, overpaid),
         shortfall=max(0, shortfall),
     )
-
-
-def _returned_unintentionally(view: OrderView, currency: str) -> int:
-    """Return the money that the customer got back without a known purpose, or twice."""
-    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
-    recovered = [view.payment.external_refunds[reference] for reference in view.payment.recovered_refunds]
-    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
-    return unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
 
 
 def unexplained_external_refunds(view: OrderView, currency: str) -> int:
@@ -126,53 +136,10 @@ def listed_overpayment(view: OrderView) -> int:
     return min(overpaid, owed - max(0, failed_external_refunds(view)))
 
 
-def _failed_refund_total(view: OrderView) -> int:
-    """Return the total of the failed external refunds, less those that were to pay a dispute or one of our refunds."""
-    payment = view.payment
-    for_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
-    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in for_disputes]
-    if not failed:
-        return 0
-    currency = view.placed.total.currency
-    total = sum(amount.amount for amount in failed if amount.currency == currency)
-    # Such a refund of ours is either still listed as owed, or an operator has settled it since the failure.
-    total -= payment.replaced_refunds(currency, failed=True).total()
-    return total - sum(refund.failed_externally for refund in payment.refunds.values())
-
-
-def _returned_twice(view: OrderView, currency: str) -> int:
-    """Return the part of a rejected payment that staff paid back themselves, and that the provider also refunded."""
-    returned = view.payment.returned_credit(currency)
-    excess = returned + repaid(view) - view.payment.captured_externally(currency)
-    return max(0, min(returned, excess))
-
-
-def _open_prepayment(payment: Payment) -> int:
-    """Return the prepayment while it has a remainder, else 0. The `void` step refunds that, so it is no overpayment."""
-    return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
-
-
-def _reserves_credit(view: OrderView) -> bool:
-    """Return whether an edited order keeps its credit, which another edit can use. A worker refunds the rest later."""
-    return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
-
-
 def returned_overpayment(view: OrderView) -> int:
     """Return what operators refunded before any parcel was captured, which can only have been an overpayment."""
     refunds = view.payment.refunds.values()
     return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
-
-
-def _refunded_excess(view: OrderView) -> int:
-    """Return what operators refunded, without naming goods, of the money that exceeds the whole order's total."""
-    refunds = [refund for refund in view.payment.refunds.values() if not refund.automatic]
-    without_goods = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
-    if not without_goods or view.order.edits:  # after an edit, such money may have paid for removed goods
-        return 0
-    total = value_ordered(view)
-    excess = balance(view).received - view.payment.returned_credit(total.currency) - total.amount
-    returned_otherwise = repaid(view) + unexplained_external_refunds(view, total.currency)
-    return max(0, min(without_goods, excess - returned_otherwise))
 
 
 def repaid(view: OrderView) -> int:
@@ -233,3 +200,95 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
         amount = min(due, payment.most_refundable(currency))
         if amount > 0:
             yield Money(amount=amount, currency=currency)
+
+
+def to_charge(view: OrderView, value: int) -> int:
+    """Return what the gateway must still collect for goods worth `value`, which includes the goods already paid for."""
+    return max(0, value - value_paid(view).amount - unused_credit(view) - view.payment.prepaid_remainder())
+
+
+def funding(view: OrderView, value: int) -> Funding:
+    """Return how the next goods are paid for. `value` is their value plus that of all goods already shipped."""
+    shipped = value_handed_over(view).amount
+    charged = to_charge(view, value) - to_charge(view, shipped)
+    paid_in_advance = value - shipped - charged
+    unpaid = _shortfall(view, value) - _shortfall(view, shipped)
+    return Funding(charged=charged, prepaid=paid_in_advance - unpaid, unpaid=unpaid)
+
+
+def to_release(view: OrderView, value: int) -> int:
+    """Return the part of the authorization that is voided if only goods worth `value` remain."""
+    payment = view.payment
+    if payment.taken or payment.closed_by_capture:  # it is a prepayment, or a capture has already released the rest
+        return 0
+    return max(0, payment.remainder() - to_charge(view, value))
+
+
+def to_refund(view: OrderView, value: int) -> int:
+    """Return what `refunds_due` will yield in the order's currency if only goods worth `value` remain."""
+    still_to_pay = value - value_paid(view).amount
+    credit_left = unused_credit(view) - still_to_pay  # if negative, the prepayment covers the rest
+    prepayment_left = max(0, view.payment.prepaid_remainder() + min(0, credit_left))
+    return max(0, min(cancellation_refund(view, prepayment_left, credit_left), balance(view).kept))
+
+
+def _returned_unintentionally(view: OrderView, currency: str) -> int:
+    """Return the money that the customer got back without a known purpose, or twice."""
+    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
+    recovered = [view.payment.external_refunds[reference] for reference in view.payment.recovered_refunds]
+    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
+    return unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
+
+
+def _failed_refund_total(view: OrderView) -> int:
+    """Return the total of the failed external refunds, less those that were to pay a dispute or one of our refunds."""
+    payment = view.payment
+    for_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
+    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in for_disputes]
+    if not failed:
+        return 0
+    currency = view.placed.total.currency
+    total = sum(amount.amount for amount in failed if amount.currency == currency)
+    # Such a refund of ours is either still listed as owed, or an operator has settled it since the failure.
+    total -= payment.replaced_refunds(currency, failed=True).total()
+    return total - sum(refund.failed_externally for refund in payment.refunds.values())
+
+
+def _returned_twice(view: OrderView, currency: str) -> int:
+    """Return the part of a rejected payment that staff paid back themselves, and that the provider also refunded."""
+    returned = view.payment.returned_credit(currency)
+    excess = returned + repaid(view) - view.payment.captured_externally(currency)
+    return max(0, min(returned, excess))
+
+
+def _open_prepayment(payment: Payment) -> int:
+    """Return the prepayment while it has a remainder, else 0. The `void` step refunds that, so it is no overpayment."""
+    return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
+
+
+def _reserves_credit(view: OrderView) -> bool:
+    """Return whether an edited order keeps its credit, which another edit can use. A worker refunds the rest later."""
+    return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
+
+
+def _refunded_excess(view: OrderView) -> int:
+    """Return what operators refunded, without naming goods, of the money that exceeds the whole order's total."""
+    refunds = [refund for refund in view.payment.refunds.values() if not refund.automatic]
+    without_goods = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
+    if not without_goods or view.order.edits:  # after an edit, such money may have paid for removed goods
+        return 0
+    total = value_ordered(view)
+    excess = balance(view).received - view.payment.returned_credit(total.currency) - total.amount
+    returned_otherwise = repaid(view) + unexplained_external_refunds(view, total.currency)
+    return max(0, min(without_goods, excess - returned_otherwise))
+
+
+def _shortfall(view: OrderView, value: int) -> int:
+    """Return how much of goods worth `value` would stay unpaid, because the customer got that money back."""
+    failed_refunds = max(0, failed_external_refunds(view))  # the shop owes them, or has paid them another way
+    taken_back = unexplained_external_refunds(view, view.placed.total.currency) + failed_refunds
+    if not taken_back:
+        return 0
+    repaid_overpayment = view.process.settled.get("overpayment", 0)
+    kept = balance(view).kept - failed_refunds - repaid_overpayment
+    return max(0, min(taken_back, value - to_charge(view, value) - kept))

@@ -30,7 +30,7 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import refund_limit
-from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
 from orderwright.domain.values import Money, Units, by_line

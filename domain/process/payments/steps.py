@@ -37,7 +37,7 @@ from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.process.payments.balance import refunds_due
-from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
 from orderwright.domain.values import Money

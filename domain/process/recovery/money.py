@@ -19,8 +19,7 @@ from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
 from orderwright.domain.process.payments.refunds import conclude_refund
 from orderwright.domain.process.payments.steps import conclude_authorize, conclude_capture, conclude_void
-from orderwright.domain.process.payments.sync import compare
-from orderwright.domain.process.payments.sync_step import request_sync
+from orderwright.domain.process.payments.sync import compare, request_sync
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.streams import fulfillment_id, payment_stream
 

@@ -18,7 +18,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import steps as edit_steps
-from orderwright.domain.process.payments.sync_step import sync_first
+from orderwright.domain.process.payments.sync import sync_first
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 

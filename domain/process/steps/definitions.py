@@ -14,7 +14,7 @@ from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.orders import cancel_and_close, notifications
-from orderwright.domain.process.payments import refunds, sync_step
+from orderwright.domain.process.payments import refunds, sync
 from orderwright.domain.process.payments import steps as payment_steps
 from orderwright.domain.process.returns import return_labels
 from orderwright.domain.process.shipping import parcels, picking, tracking
@@ -248,7 +248,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.SYNC: StepDefinition(
         description="compare the payment with the provider",
         dependency="payment",
-        begin=sync_step.begin_sync,
+        begin=sync.begin_sync,
         conclude=edit_steps.conclude_sync,
         runs_while_blocked=True,
         failure_blocks_order=False,  # `scheduling` holds back the steps that depend on it

@@ -7,9 +7,7 @@ from orderwright.application.payments import commands
 from orderwright.domain.process import scheduling, steps
 from orderwright.domain.process.attention import order_problems
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import capture_amounts, fraud_alerts
-from orderwright.domain.process.payments import sync as payment_sync
-from orderwright.domain.process.payments import sync_step as sync
+from orderwright.domain.process.payments import capture_amounts, fraud_alerts, sync
 from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.refunds import begin_refund
 from orderwright.infrastructure.gateways.stripe import payment_state, webhook_events
@@ -104,13 +102,13 @@ def hides(kind):
 # The seed to start the search at, the violated property, the attribute to patch, and a function that replaces it.
 BUGS = {
     "no sync after a wait": (243, "release", sync, "_has_waited", returns(False)),
-    "no hold after a loss": (13, "release", payment_sync, "_holds", returns(())),
+    "no hold after a loss": (13, "release", sync, "_holds", returns(())),
     "payment events are ignored": (235, "release", commands, "is_explained", returns(True)),
     "external captures pay for nothing": (24, "overcharge", capture_amounts, "unused_credit", returns(0)),
     "external refunds count as ours": (0, "ledger", payment_state, "_refund", sets(ours=True)),
     "refunds never fail": (73, "ledger", payment_state, "_refund", sets(status="succeeded")),
     "the catch-up finds nothing": (0, "ledger", webhook_events, "list_events", returns(())),
-    "unused payments are not voided": (17, "authorization", payment_sync, "_unused_payments", returns(())),
+    "unused payments are not voided": (17, "authorization", sync, "_unused_payments", returns(())),
     "shortfalls are not listed": (0, "unlisted", order_problems, "order_items", hides("shortfall")),
     "fraud alerts place no hold": (7, "fraud", fraud_alerts, "hold_changes", returns(())),
     "captures ignore reviews": (1141, "fraud", scheduling, "capture_awaits_review", returns(False)),
@@ -122,7 +120,7 @@ EDIT_BUGS = {
     "a sync compares a payment that is being charged": (
         40,
         "ledger",
-        payment_sync,
+        sync,
         "_is_being_charged",
         returns(False),
     ),
