@@ -26,8 +26,7 @@ from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_pa
 from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.process.payments.sync import is_explained
-from orderwright.domain.process.shipping.surplus import cancelled_surplus
-from orderwright.domain.process.shipping.surplus_acceptance import accept_cancelled
+from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.values import Money, by_line
 
 _UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code

@@ -42,12 +42,8 @@ from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
-from orderwright.domain.process.shipping.label_check_scheduling import (
-    awaits_reallocation,
-    final_check_ordinal,
-    poll_ordinals,
-)
 from orderwright.domain.process.shipping.surplus import owed_surplus
+from orderwright.domain.process.shipping.tracking import awaits_reallocation, final_check_ordinal, poll_ordinals
 from orderwright.domain.returns.state import ReturnStatus
 from orderwright.domain.streams import fulfillment_id, fulfillment_number
 

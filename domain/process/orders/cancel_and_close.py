@@ -13,7 +13,7 @@ from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
 from orderwright.domain.process.custom_steps.steps import time_out
 from orderwright.domain.process.edits.goods import stock_to_edit
 from orderwright.domain.process.edits.steps import finish_edit
-from orderwright.domain.process.shipping.surplus_acceptance import accept_owed
+from orderwright.domain.process.shipping.surplus import accept_owed
 from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
 
 

@@ -27,8 +27,7 @@ from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
 from orderwright.domain.process.shipping import departures, parcels, picking
-from orderwright.domain.process.shipping.surplus import cancelled_surplus, owed_surplus
-from orderwright.domain.process.shipping.surplus_acceptance import accept_units
+from orderwright.domain.process.shipping.surplus import accept_units, cancelled_surplus, owed_surplus
 from orderwright.domain.process.stock.allocation import allocate, split_physical_and_digital, stock_to_allocate
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
 from orderwright.domain.values import Money

@@ -5,7 +5,7 @@ staff had already packed when a cancellation, an edit or a write-off changed it.
 and what physically happened takes precedence:
 
 - Units that left although they had been removed from the parcel are "unplanned". They have no allocation, so this module
-  deducts them separately. `surplus_acceptance.py` then decides whether the customer pays for them.
+  deducts them separately. `surplus.py` then decides whether the customer pays for them.
 - Each change to a packed parcel has opened a "check", which asks staff what the box contains. A report that lists the
   units answers those checks. After a report without units, such as a carrier's scan, the contents stay in doubt.
   A check "questions" some units. Its cause is `shortage` after a write-off, or else `removal` or `addition`.

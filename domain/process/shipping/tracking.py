@@ -2,6 +2,9 @@
 
 For a shipped parcel, the step tracks the delivery. For a parcel that is not yet recorded as shipped, the step checks
 whether the label was scanned or voided; `key.ordinal` identifies such a "label check".
+
+This module also decides when a label check is due. Only "voidable" labels are checked: those that staff can void at the
+shipping provider. If a check fails and goes to the dead-letter queue, the order continues without that check.
 """
 
 from collections.abc import Sequence
@@ -10,6 +13,7 @@ from datetime import timedelta
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.core import ordinals
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -21,12 +25,10 @@ from orderwright.domain.process.core.context import (
     with_hold,
 )
 from orderwright.domain.process.core.events import StepSucceeded
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.ordinals import checked_label_index, is_final_label_check, is_label_check
 from orderwright.domain.process.shipping.departures import record_shipped
-from orderwright.domain.process.shipping.label_check_scheduling import final_check_ordinal, poll_ordinals
-from orderwright.domain.streams import process_stream
+from orderwright.domain.streams import order_stream, process_stream
 
 CANCELLED_LABEL_POLL_PERIOD = timedelta(days=7)
 """A carrier's first scan can come days after the parcel left the warehouse."""
@@ -35,7 +37,7 @@ TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedel
 
 def begin_deliver(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Request the status. If the carrier cannot track the parcel, assume delivery after the time `unheard_of`."""
-    if is_label_check(key.ordinal):
+    if ordinals.is_label_check(key.ordinal):
         return StepResult(request=outside.TrackParcel(tracking=_checked_label(view, key).tracking))
     parcel = view.fulfillments[key.part]
     source = parcel.accepted.source if parcel.accepted else key.part  # the parcel in whose box the units left
@@ -54,7 +56,7 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
     """Record that the parcel was delivered, lost or returned, or poll again later."""
     if not isinstance(response, outside.ParcelStatus):
         raise unexpected_response(key, response)
-    if is_label_check(key.ordinal):
+    if ordinals.is_label_check(key.ordinal):
         return _conclude_label_check(view, key, response, context)
     parcel = view.fulfillments[key.part]
     if _may_have_left_with_old_label(parcel, response, context):  # the carrier cannot track it, so assume delivery
@@ -74,15 +76,6 @@ def conclude_deliver(view: OrderView, key: JobKey, response: outside.Answer, con
             return StepResult(changes=on_box(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=at)))
 
 
-def _may_have_left_with_old_label(
-    parcel: fulfillments.Fulfillment, response: outside.ParcelStatus, context: Context
-) -> bool:
-    """Return whether staff shipped a relabeled parcel `Policy.unheard_of` ago, and its new label was never scanned."""
-    was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
-    is_overdue = parcel.left_at is not None and context.now >= parcel.left_at + context.policy.unheard_of
-    return was_relabeled and is_overdue and response.status in {"in_transit", "voided"} and not response.scanned
-
-
 def tracking_interval(waited: timedelta, intervals: Sequence[timedelta] = TRACKING_INTERVALS) -> timedelta:
     """Return the polling interval, which grows after at most 20 polls until it reaches the last one."""
     for interval in intervals:
@@ -97,8 +90,57 @@ def stock_to_ship(view: OrderView, number: int) -> set[str]:
     return parcel_stock(view, number) if parcel and not parcel.has_left() else set()
 
 
+def poll_ordinals(view: OrderView, number: int) -> list[int]:
+    """Return the ordinals of the jobs that poll the parcel's labels.
+
+    Staff may have used a label before it was replaced or cancelled, so such labels are polled too. That is unnecessary
+    with a warehouse service, which confirms that the parcel has not left.
+    """
+    parcel = view.fulfillments[number]
+    if parcel.has_left():
+        return []
+    by_staff = parcel.created is not None and parcel.created.sender == "person"
+    to_poll = []
+    for index, label in enumerate(parcel.voidable_labels):
+        ordinal = ordinals.label_poll_ordinal(index)
+        may_be_used = by_staff or parcel.uses_label(label)
+        if may_be_used and not _is_finished(view, number, ordinal):
+            to_poll.append(ordinal)
+    return to_poll
+
+
+def final_check_ordinal(view: OrderView, number: int) -> int | None:
+    """Return the ordinal of the check that must finish before the parcel is cancelled or gets a new label, if any.
+
+    The same check precedes the new allocation of units that a write-off took from a parcel that may be packed.
+    The ordinal changes with every order event, so the result of the check is newer than the requested change.
+    """
+    parcel = view.fulfillments[number]
+    if not parcel.voidable or parcel.open or parcel.has_left():
+        return None
+    if (parcel.picking or parcel.stood_down) and not awaits_reallocation(view, number):
+        return None  # a pick is cancelled before the check, and a cancelled parcel has nothing left to stop
+    ordinal = ordinals.final_label_check_ordinal(view.versions[order_stream(view.order_id)])
+    return None if _is_finished(view, number, ordinal) else ordinal
+
+
+def awaits_reallocation(view: OrderView, number: int) -> bool:
+    """Return whether a write-off took units from a parcel that may be packed, and a stock allocation is due."""
+    checks = view.fulfillments[number].checks
+    return view.order.planned_at is None and any(check.cause == "shortage" for check in checks)
+
+
+def _may_have_left_with_old_label(
+    parcel: fulfillments.Fulfillment, response: outside.ParcelStatus, context: Context
+) -> bool:
+    """Return whether staff shipped a relabeled parcel `Policy.unheard_of` ago, and its new label was never scanned."""
+    was_relabeled = parcel.created is not None and parcel.created.sender == "person" and parcel.label_refunds > 0
+    is_overdue = parcel.left_at is not None and context.now >= parcel.left_at + context.policy.unheard_of
+    return was_relabeled and is_overdue and response.status in {"in_transit", "voided"} and not response.scanned
+
+
 def _checked_label(view: OrderView, key: JobKey) -> fulfillments.LabelPurchased:
-    return view.fulfillments[key.part].voidable_labels[checked_label_index(key.ordinal)]
+    return view.fulfillments[key.part].voidable_labels[ordinals.checked_label_index(key.ordinal)]
 
 
 def _conclude_label_check(view: OrderView, key: JobKey, response: outside.ParcelStatus, context: Context) -> StepResult:
@@ -120,7 +162,12 @@ def _conclude_label_check(view: OrderView, key: JobKey, response: outside.Parcel
         voided = on_fulfillment(view, key.part, fulfillments.RecordLabelVoided(at=now))
         changes = with_hold(view, voided, hold)
     is_polling_over = parcel.cancelled_at is not None and now >= parcel.cancelled_at + CANCELLED_LABEL_POLL_PERIOD
-    if is_final_label_check(key.ordinal) or is_polling_over:
+    if ordinals.is_final_label_check(key.ordinal) or is_polling_over:
         done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail="not scanned", at=now)
         return StepResult(changes=(*changes, (process_stream(key.order_id), (done,))))
     return StepResult(changes=changes, again_after=response.poll_after or TRACKING_INTERVALS[-1])
+
+
+def _is_finished(view: OrderView, number: int, ordinal: int) -> bool:
+    key = (Step.DELIVER, number, ordinal)
+    return key in view.process.done or key in view.process.failed
