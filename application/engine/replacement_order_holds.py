@@ -16,7 +16,7 @@ from orderwright.application.engine.order_runner import AdvanceResult, LoadedOrd
 from orderwright.application.ports.store import AppendRequest, EventReader
 from orderwright.domain.process import OrderView, extend, order_stream, payment_stream
 from orderwright.domain.process.payments.sync import reverses_payment
-from orderwright.domain.process.returns.replacement_holds import hold_replacements
+from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.steps import Context
 
 

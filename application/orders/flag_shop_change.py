@@ -8,7 +8,7 @@ from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process import OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.events import ShopChange, ShopChangeDetected
-from orderwright.domain.process.returns.replacement_holds import hold_replacements
+from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped, needs_review
 
 

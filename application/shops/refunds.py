@@ -15,7 +15,7 @@ from orderwright.domain.process import MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.returns.replacement_holds import hold_replacements
+from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money, by_line
 

@@ -33,8 +33,13 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.ordinals import ReturnEmail, Template
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
-from orderwright.domain.process.custom_steps.progress import are_all_done, awaits_signal, blocks, is_stalled
-from orderwright.domain.process.custom_steps.scheduling import custom_step_jobs
+from orderwright.domain.process.custom_steps.progress import (
+    are_all_done,
+    awaits_signal,
+    blocks,
+    custom_step_jobs,
+    is_stalled,
+)
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import timing
 from orderwright.domain.process.payments.balance import refunds_due

@@ -30,7 +30,7 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.custom_steps.scheduling import dependency_name
+from orderwright.domain.process.custom_steps.progress import dependency_name
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers

@@ -15,7 +15,7 @@ from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
-from orderwright.domain.process.custom_steps.scheduling import dependency_name
+from orderwright.domain.process.custom_steps.progress import dependency_name
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.infrastructure.gateways import providers
 from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings

@@ -16,8 +16,7 @@ from orderwright.domain.process.core.context import Changes, Context, StepResult
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps import progress
-from orderwright.domain.process.custom_steps.progress import Task
-from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
+from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART, Task
 from orderwright.domain.streams import process_stream
 
 

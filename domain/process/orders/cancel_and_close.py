@@ -9,7 +9,7 @@ from orderwright.domain.process.core.context import Context, StepResult, on_orde
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
-from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
+from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART
 from orderwright.domain.process.custom_steps.steps import time_out
 from orderwright.domain.process.edits.goods import stock_to_edit
 from orderwright.domain.process.edits.steps import finish_edit

@@ -1,12 +1,15 @@
-"""Create the free replacement order for an exchange or a reshipment.
+"""Create the free replacement order for an exchange or a reshipment, and hold it if the original payment has a problem.
 
 The replacement has a total of zero and no payment token, so the customer cannot be charged for it. The replacement uses
 the same line numbers as the original order. Other code uses these numbers to look up each item's price and custom text
 (such as an engraving) in the original order. Only the components of a bundle that is sent in exchange get new numbers.
+
+A replacement is held when the customer disputes the original payment, or when it is refunded outside Orderwright.
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -14,12 +17,13 @@ from msgspec.structs import replace
 from orderwright.domain.bundles import BundleLine, Recipes, as_ordered, component_units, expand_lines, loose_components
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced, PlaceOrder, ShippingPolicy
+from orderwright.domain.order import HoldReason, OrderPlaced, PlaceHold, PlaceOrder, ShippingPolicy
 from orderwright.domain.order.editing import with_names
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.label_requests import shipped_parcel_details
+from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream
 from orderwright.domain.values import Money, OrderLine, Units, by_line
@@ -98,6 +102,15 @@ def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) ->
                 f"{decode_id(paid.order_id)}"
             )
     return by_line(component_units(paid.placed.bundles, [(item.line, item.quantity) for item in ordered]))
+
+
+def hold_replacements(replacements: Iterable[OrderView], cause: str, by: str, now: datetime) -> Changes:
+    """Return the events that hold each replacement with unshipped goods. `cause` must not contain personal data."""
+    changes: Changes = ()
+    for view in filter(can_still_ship, replacements):
+        note = f"original order {decode_id(view.paid_order_id())}: {cause}"
+        changes += on_order(view, PlaceHold(reason=HoldReason.PAYMENT_REVIEW, note=note, by=by, at=now))
+    return changes
 
 
 def _lines(

@@ -2,8 +2,7 @@
 
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.custom_steps.progress import task_of
-from orderwright.domain.process.custom_steps.scheduling import FIRST_TIMER_PART
+from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART, task_of
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 _CUSTOM_STEP_VERBS = {Step.CUSTOM: "run", Step.UNDO: "undo", Step.EXPIRE: "time out"}
