@@ -46,7 +46,7 @@ from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.custom_steps.progress import blocks
 from orderwright.domain.process.orders.notifications import needs_promise_date
-from orderwright.domain.process.recovery import stock_to_record
+from orderwright.domain.process.recovery.check import stock_to_record
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.process.stock.promise_dates import PromiseRules

@@ -25,10 +25,11 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Answer, FindLostCalls, ListedCall, LostCalls, Pending
-from orderwright.domain.process import OrderView, RecoveryChecked, react, recovery
+from orderwright.domain.process import OrderView, RecoveryChecked, react
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.recovery import check as recovery
 from orderwright.domain.streams import order_of_key
 
 LOOK_BACK = timedelta(days=7)

@@ -1,11 +1,13 @@
-"""Conclude the check that compares an order with its providers after a database restore or failover.
+"""Begin and conclude the check that compares an order with its providers after a database restore or failover.
 
-A call is "lost" if a provider executed it but the restore removed its events. The check records the lost calls and
-collects "doubts": sentences that tell an operator what the evidence leaves open. A doubt holds an order that could
-still ship or capture. `Restore`, `LostCalls` and `RecoveryChecked` describe the inputs and the result.
+A call is "lost" if a provider executed it but the restore removed its events. The check asks the providers for the lost
+calls, records them and collects "doubts": sentences that tell an operator what the evidence leaves open. A doubt holds
+an order that could still ship or capture. `Restore`, `LostCalls` and `RecoveryChecked` describe the inputs and the
+result.
 """
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Iterable, Iterator, Sequence
 
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
@@ -22,15 +24,23 @@ from orderwright.domain.process.core.events import RecoveryChecked
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import awaited
+from orderwright.domain.process.core.processing_settings import Policy
+from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
-from orderwright.domain.process.payments.capture_amounts import outstanding_value
+from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.payments.timing import release_date
-from orderwright.domain.process.recovery import goods, money, surcharges
+from orderwright.domain.process.recovery import goods, money
 from orderwright.domain.process.recovery.draft import Call, Draft
-from orderwright.domain.process.recovery.request import unrecorded
 from orderwright.domain.process.stock.allocation import backordered_stock
-from orderwright.domain.streams import process_stream, stock_stream
+from orderwright.domain.streams import fulfillment_id, process_stream, stock_stream, subject_of_key
+
+_KEY = re.compile(
+    r"(?P<series>[^:+]+(?::auth|:void|:surcharge-\d{1,3}:(?:auth|capture|void)|:return:\d+:label|(?:\+[es]\d+)?\+\d+:"
+    r"(?:capture|refund:\d+|label|label-refund|pick|stand-down|scan))):(?P<ordinal>\d{1,9})",
+    re.ASCII,
+)
+"""An idempotency key of a call with a side effect, such as `A1+2:label:1`: a series of calls, and the ordinal in it."""
 
 SERVICE_NAMES = {"payment": "payment gateway", "carrier": "carrier", "warehouse": "warehouse service"}
 _SIGNS_OF_A_CHANGE = (
@@ -41,6 +51,73 @@ _SIGNS_OF_A_CHANGE = (
     outside.Refused,
 )
 """Results that precede or follow a cancellation, a hold or an address change, which no provider can report."""
+
+
+def begin_recover(view: OrderView, key: JobKey, context: Context) -> StepResult:
+    if context.restore is None:
+        raise Poison(f"{key}: the database has no record of a restore; run `orderwright recover`")
+    return StepResult(request=lookup_request(view, context.restore, context.policy))
+
+
+def lookup_request(view: OrderView, restore: Restore, policy: Policy) -> outside.FindLostCalls:
+    """Describe the calls that the order can have made since its last recorded event."""
+    placed = view.placed
+    payment = view.payment
+    parcels = {number: parcel for number, parcel in view.fulfillments.items() if not parcel.stood_down}
+    ids = [fulfillment_id(view.order_id, number) for number in parcels]
+    all_ids = [fulfillment_id(view.order_id, number) for number in view.fulfillments]  # a withdrawn one may have left
+    captures = {**payment.captured, **payment.external_captures}
+    unsent_refunds = [share.ordinal for _, _, share in payment.shares() if share.is_unsent()]
+    prepaid = [fulfillment_id(view.order_id, 0), *ids] if payment.taken else []  # the checkout captured the payment
+    surcharges = {item.reference for item in payment.surcharges.values()}
+    edit = view.order.editing
+    next_edit = len(view.order.edits) + 1 if view.has_unshipped_goods() else 0
+    return outside.FindLostCalls(
+        key=f"{view.order_id}:recover",
+        order_id=view.order_id,
+        person=placed.person,
+        restored_at=restore.at,
+        next_ordinals=dict(_next_ordinals(view)),
+        due=value_ordered(view, original=True),
+        tokens=view.order.payment_tokens(),
+        payments=tuple(sorted(payment.references(), key=lambda reference: reference not in surcharges)),  # edits first
+        uncaptured=() if payment.taken else tuple(parcel for parcel in all_ids if not payment.is_paid(parcel)),
+        captured=tuple(dict.fromkeys([*(key for key, amount in captures.items() if amount.amount), *prepaid])),
+        refund_ordinals=(*unsent_refunds, payment.refund_runs + 1),
+        parcels=tuple(
+            outside.ParcelToCheck(
+                number=number,
+                tracking=(parcel.followed and parcel.tracking) or "",
+                pick=parcel.pick,
+                service_name=parcel.service_name(),
+            )
+            for number, parcel in parcels.items()
+            if not parcel.handed_over
+        ),
+        next_parcel=max(view.fulfillments, default=0) + 1 if view.has_unshipped_goods() else 0,
+        next_return=len(view.returns.by_number) + 1 if view.handed_over() else 0,
+        sender=next(sender for sender in ("carrier", "person", policy.sender) if sender in policy.senders()),
+        staff_buy_labels=any(item.sender == "person" and item.buys_label for item in policy.warehouse_setups.values()),
+        next_edit=edit.number if edit else next_edit,
+        edit_token=edit.token if edit else "",
+        read_payments=policy.sync_payments,
+        lost_period=None if restore.confirmed else (restore.since, restore.at),
+        listed=restore.listed.get(view.order_id, ()),
+        payments_listed=restore.payments_listed,
+        controls=dict(restore.controls) if restore.outlasts_keys(policy) else {},
+    )
+
+
+def unrecorded(view: OrderView, keys: Iterable[str], captures: Iterable[str]) -> set[str]:
+    """Return those of the order's idempotency keys that have no recorded result. Ignore foreign keys.
+
+    `captures` are the keys of successful captures. One of them is also lost if its repetition was recorded as rejected.
+    """
+    first_without_result = dict(_next_ordinals(view))
+    matches = filter(None, (_KEY.fullmatch(key) for key in keys if key not in view.payment.reserved_keys))
+    rejected = {key for key in captures if subject_of_key(key) in view.payment.capture_failed}
+    later = {match[0] for match in matches if int(match["ordinal"]) >= first_without_result.get(match["series"], 1)}
+    return later | (rejected - view.payment.reserved_keys)
 
 
 def conclude_recover(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -104,6 +181,34 @@ def record_lost_calls(
     return _finish(draft, response, found, jobs_to_confirm)
 
 
+def _next_ordinals(view: OrderView) -> Iterator[tuple[str, int]]:
+    """Yield each series of idempotency keys that the order has used, with its first ordinal that has no result."""
+    payment = view.payment
+    order_id = view.order_id
+    call_counts = {f"{order_id}:auth": payment.authorizations, f"{order_id}:void": payment.voids}
+    call_counts |= {f"{parcel}:capture": count for parcel, count in payment.captures.items()}
+    call_counts |= {f"{parcel}:refund:{share.ordinal}": share.tries for _, parcel, share in payment.shares()}
+    call_counts |= {key.rpartition(":")[0]: 1 for item in payment.surcharges.values() for key in item.ended}
+    pending = {payment.open.key} if payment.open else set()
+    for number, parcel in view.fulfillments.items():
+        counts = {
+            "label": parcel.labels,
+            "label-refund": parcel.label_refunds,
+            "pick": parcel.picks,
+            "stand-down": parcel.stand_downs,
+            "scan": parcel.hand_overs,
+        }
+        call_counts |= {f"{fulfillment_id(order_id, number)}:{kind}": count for kind, count in counts.items()}
+        if parcel.open:
+            pending.add(parcel.open_key)
+    for number, item in view.returns.by_number.items():
+        call_counts[f"{order_id}:return:{number}:label"] = item.label.calls
+        if item.label.open:
+            pending.add(item.label.open.key)
+    for series, count in call_counts.items():
+        yield series, count if f"{series}:{count}" in pending else count + 1
+
+
 def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.LostCalls) -> None:
     """Add the doubts that a lack of evidence leaves. If goods may have shipped, plan the parcels for staff to report."""
     gaps = list(_gaps_in_evidence(draft.view, response, draft.context))
@@ -121,7 +226,7 @@ def _doubt_remaining_steps(draft: Draft, before: OrderView, response: outside.Lo
 
 def _record_calls(draft: Draft, response: outside.LostCalls) -> tuple[Draft, list[Call]]:
     """Record the calls. Also return the refunds that the backup does not explain."""
-    was_edited = surcharges.record_lost_edits(draft)
+    was_edited = money.record_lost_edits(draft)
     if money.belongs_to_another_order(draft):
         money.reserve_all_keys(draft)
         draft.doubts.append(
@@ -130,7 +235,7 @@ def _record_calls(draft: Draft, response: outside.LostCalls) -> tuple[Draft, lis
         )
         return draft, []
     money.record_first_authorization(draft)
-    surcharges.record_surcharges(draft)
+    money.record_surcharges(draft)
     if was_edited or draft.view.order.editing:
         goods.leave_unrecorded(draft, response)
     else:

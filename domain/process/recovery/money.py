@@ -2,6 +2,9 @@
 
 Money that moved is always recorded. A capture that matches no shipped parcel, and a refund that was not approved in the
 backup, count as made at the provider. The order then neither collects nor returns that money a second time.
+
+A provider knows an edit's payment, but not which goods the edit changed. An edit that the backup lacks is therefore
+recorded as refused, so that no later edit gets its number and its idempotency keys. Its money counts toward the order.
 """
 
 from datetime import datetime
@@ -12,16 +15,19 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.money_formatting import format_money
+from orderwright.domain.order.events import EditRefused, EditRequested
 from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.payment.surcharge import capture_id, key_of
 from orderwright.domain.process.core.context import on_order, on_payment
-from orderwright.domain.process.core.jobs import Step
+from orderwright.domain.process.core.jobs import JobKey, Step
+from orderwright.domain.process.edits.steps import conclude_surcharge
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value
 from orderwright.domain.process.payments.refunds import conclude_refund
 from orderwright.domain.process.payments.steps import conclude_authorize, conclude_capture, conclude_void
 from orderwright.domain.process.payments.sync import compare, request_sync
 from orderwright.domain.process.recovery.draft import Call, Draft
-from orderwright.domain.streams import fulfillment_id, payment_stream
+from orderwright.domain.streams import fulfillment_id, order_stream, payment_stream
 
 STEPS = (Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.REFUND)
 _CHANGES_AT_PROVIDER = (
@@ -87,6 +93,90 @@ def record_payments(draft: Draft) -> None:
         draft.void_attempted = False
         draft.calls.remove(following)
         _record_authorization(draft, following)
+
+
+def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
+    """Record the refunds. Return the successful ones that the backup does not explain."""
+    unexplained = []
+    for call in draft.take_each(Step.REFUND):
+        payment = draft.view.payment
+        answer = call.answer
+        now = draft.context.now
+        known = {*payment.external_refunds, *(share.reference for _, _, share in payment.shares())}
+        if not isinstance(answer, outside.PaymentRefunded) or answer.reference in known:
+            _reserve_key(draft, call)
+        elif number := _approved_refund(payment, call, answer, restored_at):
+            started = payments.RefundStarted(
+                key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
+            )
+            _add_event(draft, started)
+            _conclude(draft, call)
+        else:
+            receipt = payment.receipts.get(call.subject)
+            recorded = receipt.authorization if receipt else payment.reference
+            refunded = payments.RefundedExternally(
+                payment=call.lost.payment or recorded or "", reference=answer.reference, amount=answer.amount, at=now
+            )
+            _add_event(draft, refunded)
+            _reserve_key(draft, call)
+            unexplained.append(call)
+    return unexplained
+
+
+def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None:
+    """Record what only the payments' states show, such as a void at Stripe, which has no key."""
+    view = draft.view
+    now = draft.context.now
+    if any(next(differences(view.order_id, view.payment, state, now), None) for state in states.values()):
+        changes = compare(view, states, now)
+        draft.apply(changes)
+        events = [event for _, stream_events in changes for event in stream_events]
+        draft.from_states = [event.summary() for event in events if isinstance(event, _CHANGES_AT_PROVIDER)]
+        draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
+
+
+def record_lost_edits(draft: Draft) -> bool:
+    """Record the edits that only their payments reveal. Return whether there are any."""
+    order = draft.view.order
+    now = draft.context.now
+    last_with_payment = max((call.job.part for call in draft.of_step(Step.SURCHARGE)), default=0)
+    numbers = range(len(order.edits) + 1, last_with_payment + 1)
+    if not numbers:
+        return False
+    events: list[EditRequested | EditRefused] = []
+    if order.editing:  # it has ended, because another edit followed
+        events.append(EditRefused(number=order.editing.number, reason="lost", at=now))
+    for number in numbers:
+        events.append(EditRequested(number=number, units=(), lines=(), by="recovery", note="", at=now))
+        events.append(EditRefused(number=number, reason="lost", at=now))
+    draft.apply(((order_stream(draft.view.order_id), tuple(events)),))
+    draft.doubts.append(
+        "the order was edited after the backup, and the changed goods are unknown; money that the customer paid for "
+        "the edit counts toward the order, so repeat the edit without a new payment"
+    )
+    return True
+
+
+def record_surcharges(draft: Draft) -> None:
+    """Record each edit's authorization, followed by its capture or void."""
+    for call in draft.take_each(Step.SURCHARGE):
+        number = call.job.part
+        answer = call.answer
+        surcharge = draft.view.payment.surcharges.get(number)
+        if surcharge and surcharge.is_settled():
+            if isinstance(answer, outside.PaymentCaptured):
+                draft.doubts.append(
+                    f"the gateway has captured the payment of edit {number}, which is recorded as failed"
+                )
+            continue
+        if isinstance(answer, outside.PaymentAuthorized):  # a checkout may have authorized more than the edit needed
+            later = [other.answer for other in draft.of_step(Step.SURCHARGE, number)]
+            captured = next((item.amount for item in later if isinstance(item, outside.PaymentCaptured)), answer.amount)
+            answer = replace(answer, amount=surcharge.amount if surcharge else captured)
+        if surcharge is None or surcharge.open_key != call.key:
+            draft.apply(((payment_stream(draft.view.order_id), _start_events(draft, call, answer)),))
+        job = JobKey(draft.view.order_id, Step.SURCHARGE, number, draft.view.payment.surcharges[number].calls)
+        draft.apply(conclude_surcharge(draft.view, job, answer, draft.context).changes)
 
 
 def _record_authorization(draft: Draft, call: Call) -> None:
@@ -192,34 +282,6 @@ def _record_void(draft: Draft, call: Call) -> None:
     _conclude(draft, call)
 
 
-def record_refunds(draft: Draft, restored_at: datetime) -> list[Call]:
-    """Record the refunds. Return the successful ones that the backup does not explain."""
-    unexplained = []
-    for call in draft.take_each(Step.REFUND):
-        payment = draft.view.payment
-        answer = call.answer
-        now = draft.context.now
-        known = {*payment.external_refunds, *(share.reference for _, _, share in payment.shares())}
-        if not isinstance(answer, outside.PaymentRefunded) or answer.reference in known:
-            _reserve_key(draft, call)
-        elif number := _approved_refund(payment, call, answer, restored_at):
-            started = payments.RefundStarted(
-                key=call.key, number=number, fulfillment_id=call.subject, amount=answer.amount, at=now
-            )
-            _add_event(draft, started)
-            _conclude(draft, call)
-        else:
-            receipt = payment.receipts.get(call.subject)
-            recorded = receipt.authorization if receipt else payment.reference
-            refunded = payments.RefundedExternally(
-                payment=call.lost.payment or recorded or "", reference=answer.reference, amount=answer.amount, at=now
-            )
-            _add_event(draft, refunded)
-            _reserve_key(draft, call)
-            unexplained.append(call)
-    return unexplained
-
-
 def _approved_refund(
     payment: payments.Payment, call: Call, paid: outside.PaymentRefunded, restored_at: datetime
 ) -> int:
@@ -235,18 +297,6 @@ def _approved_refund(
         if matches_call and share.is_unsent() and (is_in_backup or is_repeated):
             return number
     return 0
-
-
-def record_states(draft: Draft, states: dict[str, outside.PaymentState]) -> None:
-    """Record what only the payments' states show, such as a void at Stripe, which has no key."""
-    view = draft.view
-    now = draft.context.now
-    if any(next(differences(view.order_id, view.payment, state, now), None) for state in states.values()):
-        changes = compare(view, states, now)
-        draft.apply(changes)
-        events = [event for _, stream_events in changes for event in stream_events]
-        draft.from_states = [event.summary() for event in events if isinstance(event, _CHANGES_AT_PROVIDER)]
-        draft.apply(request_sync(draft.view, "database restored", draft.context))  # also reads the unused payments
 
 
 def _reserve_key(draft: Draft, call: Call, capture_id: str = "") -> None:
@@ -268,3 +318,29 @@ def _reserve_key(draft: Draft, call: Call, capture_id: str = "") -> None:
 
 def _add_event(draft: Draft, event: payments.PaymentEvent) -> None:
     draft.apply(((payment_stream(draft.view.order_id), (event,)),))
+
+
+def _start_events(draft: Draft, call: Call, answer: outside.Answer) -> tuple[payments.PaymentEvent, ...]:
+    """Return the events that start the call, including an authorization that the gateway no longer reports."""
+    view = draft.view
+    number = call.job.part
+    now = draft.context.now
+    key = call.key
+    surcharge = view.payment.surcharges.get(number)
+    auth_key = key_of(view.order_id, number, "authorize")
+    amount = surcharge.amount if surcharge else replace(view.placed.total, amount=0)
+    amount = getattr(answer, "amount", amount)
+    events: list[payments.PaymentEvent] = []
+    if surcharge is None:
+        events.append(payments.AuthorizationStarted(key=auth_key, ordinal=1, amount=amount, at=now))
+    if key == auth_key:
+        return tuple(events)
+    if surcharge is None or surcharge.open == "authorize":
+        events.append(
+            payments.Authorized(key=auth_key, reference=call.lost.payment, amount=amount, expires_at=now, at=now)
+        )
+    if key == key_of(view.order_id, number, "void"):
+        return (*events, payments.VoidStarted(key=key, ordinal=1, at=now))
+    capture = capture_id(view.order_id, number)
+    started = payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=capture, amount=amount, last=True, at=now)
+    return (*events, started)

@@ -4,7 +4,6 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.process import recovery
 from orderwright.domain.process.core import manual_responses
 from orderwright.domain.process.core.context import Changes, Context, StepResult, parcel_stock
 from orderwright.domain.process.core.jobs import JobKey, Step
@@ -16,6 +15,7 @@ from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.orders import cancel_and_close, notifications
 from orderwright.domain.process.payments import refunds, sync
 from orderwright.domain.process.payments import steps as payment_steps
+from orderwright.domain.process.recovery import check as recovery
 from orderwright.domain.process.returns import return_labels
 from orderwright.domain.process.shipping import parcels, picking, tracking
 from orderwright.domain.process.stock import allocation
