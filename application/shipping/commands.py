@@ -25,7 +25,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
 from orderwright.domain.process.core.check_requests import questioned_units
-from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order, parcel_stock
+from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order
 from orderwright.domain.process.recovery.goods import with_count_check
 from orderwright.domain.process.shipping import departures, picking
 from orderwright.domain.process.shipping.goods_checks import shipping_notice
@@ -55,7 +55,7 @@ class WarehouseReport(OrderCommand):
         return {"parcel": None if self.parcel is None else positive(self.parcel, "parcel")}
 
     def stock_streams(self, view: OrderView) -> set[str]:
-        return parcel_stock(view, self._number(view))
+        return view.parcel_stock(self._number(view))
 
     def _number(self, view: OrderView) -> int:
         """Return the given parcel number, or that of the only parcel which the caller can mean."""

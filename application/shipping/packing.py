@@ -17,8 +17,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.fulfillment import ParcelPacked, ParcelUnpacked, Record
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
-from orderwright.domain.process.core.context import Changes, after, on_fulfillment, request_check
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units, request_check
+from orderwright.domain.process.core.context import Changes, after, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import is_packed, missed_by_counts, replaced_parcels
 from orderwright.domain.values import by_line, subtract_units

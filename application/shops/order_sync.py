@@ -22,7 +22,7 @@ from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldRele
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
 from orderwright.domain.process import AttentionDismissed, OrderView
-from orderwright.domain.process.core.context import Changes, parcel_stock
+from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
@@ -79,7 +79,7 @@ class SyncShopOrder(OrderCommand):
         may_ship = self.order and (self.order.shipments or self.order.status == "completed")
         if not may_ship:
             return set()
-        return {name for number in shipments.staff_parcels(view) for name in parcel_stock(view, number)}
+        return {name for number in shipments.staff_parcels(view) for name in view.parcel_stock(number)}
 
     def new_skus(self, view: OrderView) -> set[str]:
         if self.order is None:

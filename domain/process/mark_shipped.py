@@ -13,17 +13,8 @@ from orderwright.domain import order as orders
 from orderwright.domain.bundles import loose_components, require_whole, rest_of_bundles
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import editing
-from orderwright.domain.process.core.check_requests import questioned_units
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    after,
-    on_box,
-    on_fulfillment,
-    on_order,
-    release,
-    request_check,
-)
+from orderwright.domain.process.core.check_requests import questioned_units, request_check
+from orderwright.domain.process.core.context import Changes, Context, after, on_box, on_fulfillment, on_order, release
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import WarehouseSetup
 from orderwright.domain.process.manager import failures

@@ -1,11 +1,12 @@
-"""Find the open requests that a person check a parcel or the stock. The stock and shipping rules both read them."""
+"""Ask a person to check a parcel or the stock, and find the open requests. The stock and shipping rules do both."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 
 from msgspec.structs import replace
 
-from orderwright.domain.fulfillment import CheckCause, CheckRequested
+from orderwright.domain.fulfillment import CheckCause, CheckRequested, Record
+from orderwright.domain.process.core.context import Changes, Context, on_fulfillment
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.values import Units, add_units, common_units, subtract_units
 
@@ -14,6 +15,12 @@ CONTENT_CAUSES: tuple[CheckCause, ...] = ("shortage", "removal", "addition")
 took from it, or without units that it gained (`addition`). A report of the shipped units answers them."""
 CHANGE_CAUSES: tuple[CheckCause, ...] = ("removal", "addition")
 """The checks that follow a planned change of the contents, as opposed to a write-off."""
+
+
+def request_check(view: OrderView, number: int, cause: CheckCause, units: Sequence[Units], context: Context) -> Changes:
+    """Ask a person to check these units, if there are any."""
+    check = CheckRequested(cause=cause, units=tuple(units), at=context.now)
+    return on_fulfillment(view, number, Record(event=check)) if units else ()
 
 
 def questioned_units(view: OrderView, number: int, *causes: CheckCause) -> tuple[Units, ...]:

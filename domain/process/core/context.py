@@ -7,7 +7,6 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from functools import cached_property
-from typing import Any
 
 from msgspec import Struct, field
 
@@ -18,8 +17,6 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.backorder_queue import BackorderQueue
 from orderwright.domain.bundles import Recipe
-from orderwright.domain.errors import Poison
-from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderStreamEvent, OrderView, extend
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
@@ -184,29 +181,6 @@ class StepResult(Struct, frozen=True, kw_only=True):
     wakes: tuple[str, ...] = ()
 
 
-def external_call(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
-    """Build the result for an external call.
-
-    If `changes` records the start of a new call, the worker sends the request directly. If the call was started
-    earlier, at `since`, the worker looks up its status first. Without `since`, the call's key never expires.
-    """
-    if changes or since is None:
-        return StepResult(changes=changes, request=request, inquire=not changes)
-    remaining = context.policy.may_act_for(since, context.now)
-    if remaining > timedelta(0):
-        return StepResult(request=request, inquire=True, resend_within=remaining)
-    return StepResult(request=request, inquire=True, may_resend=False)
-
-
-def idempotency_key(changes: Changes, recorded: str | None) -> str:
-    """Return the idempotency key of the `*Started` event in `changes`, or else the previously `recorded` key."""
-    started: Any = changes[0][1][0] if changes else None  # the first event of the first stream
-    key = started.key if started else recorded
-    if not key:
-        raise Poison("no event records the start of this external call, so it has no idempotency key")
-    return str(key)
-
-
 def on_order(view: OrderView, *commands: orders.OrderCommand) -> Changes:
     """Apply commands to the order aggregate and return the events, if any. The other `on_*` helpers work alike."""
     events = orders.DECIDER.decide_all(commands, view.order)
@@ -256,18 +230,6 @@ def after(view: OrderView, changes: Changes) -> OrderView:
     return view
 
 
-def request_check(
-    view: OrderView, number: int, cause: fulfillments.CheckCause, units: Sequence[Units], context: Context
-) -> Changes:
-    """Ask a person to check these units, if there are any."""
-    check = fulfillments.CheckRequested(cause=cause, units=tuple(units), at=context.now)
-    return on_fulfillment(view, number, fulfillments.Record(event=check)) if units else ()
-
-
-def unexpected_response(key: JobKey, response: outside.Answer) -> Poison:
-    return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")
-
-
 def with_hold(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Changes:
     """Add a hold to a rejection, unless the rejection is a duplicate or the order is being cancelled or is closed."""
     if not rejection or view.order.is_ending():
@@ -282,11 +244,3 @@ def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context
         stream = stock_stream(warehouse, sku)
         changes += on_stock(context, stream, stocks.Release(fulfillment_id=fulfillment_id, quantity=quantity))
     return changes
-
-
-def parcel_stock(view: OrderView, number: int) -> set[str]:
-    """Return the stock streams of a parcel's SKUs, including removed ones, which could still leave in it."""
-    parcel = view.fulfillments.get(number)
-    if parcel is None or parcel.created is None:
-        return set()
-    return {stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units + parcel.removed}

@@ -29,7 +29,7 @@ from orderwright.domain.process.core.shop_connection import (
 )
 from orderwright.domain.process.core.shop_connection import evolve as evolve_shop
 from orderwright.domain.returns import Returns
-from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream
+from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream, stock_stream
 from orderwright.domain.values import Money
 
 OrderStreamEvent = (
@@ -135,6 +135,13 @@ class OrderView(Struct, frozen=True, kw_only=True):
         """Return the parcels whose units left in one box with this parcel's, starting with the original parcel."""
         sources = {n: parcel.accepted.source if parcel.accepted else n for n, parcel in self.fulfillments.items()}
         return sorted(n for n, source in sources.items() if source == sources[number])
+
+    def parcel_stock(self, number: int) -> set[str]:
+        """Return the stock streams of a parcel's SKUs, including removed ones, which could still leave in it."""
+        parcel = self.fulfillments.get(number)
+        if parcel is None or parcel.created is None:
+            return set()
+        return {stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units + parcel.removed}
 
     def undelivered(self) -> frozenset[str]:
         """Return the IDs of the parcels that were lost or returned to the sender."""

@@ -1,5 +1,11 @@
-"""Find an order's pending (`open`) calls to external services, which have started but have no recorded result."""
+"""Start, repeat and find an order's calls to external services. A pending (`open`) call has no recorded result yet."""
 
+from datetime import datetime, timedelta
+from typing import Any
+
+from orderwright.domain import outside
+from orderwright.domain.errors import Poison
+from orderwright.domain.process.core.context import Changes, Context, StepResult
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_number
@@ -27,3 +33,30 @@ def is_open(view: OrderView, key: JobKey) -> bool:
     if parcel is None or parcel.open is None:
         return False
     return (key.step, key.ordinal) == (Step(parcel.open), parcel.open_ordinal())
+
+
+def external_call(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
+    """Build the result for an external call.
+
+    If `changes` records the start of a new call, the worker sends the request directly. If the call was started
+    earlier, at `since`, the worker looks up its status first. Without `since`, the call's key never expires.
+    """
+    if changes or since is None:
+        return StepResult(changes=changes, request=request, inquire=not changes)
+    remaining = context.policy.may_act_for(since, context.now)
+    if remaining > timedelta(0):
+        return StepResult(request=request, inquire=True, resend_within=remaining)
+    return StepResult(request=request, inquire=True, may_resend=False)
+
+
+def idempotency_key(changes: Changes, recorded: str | None) -> str:
+    """Return the idempotency key of the `*Started` event in `changes`, or else the previously `recorded` key."""
+    started: Any = changes[0][1][0] if changes else None  # the first event of the first stream
+    key = started.key if started else recorded
+    if not key:
+        raise Poison("no event records the start of this external call, so it has no idempotency key")
+    return str(key)
+
+
+def unexpected_response(key: JobKey, response: outside.Answer) -> Poison:
+    return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")

@@ -12,9 +12,10 @@ from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.custom_steps import events
 from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order, unexpected_response
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import unexpected_response
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART, Task
 from orderwright.domain.streams import process_stream

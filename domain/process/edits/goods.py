@@ -17,7 +17,8 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.bundles import as_ordered, component_units
 from orderwright.domain.order import editing
-from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment, request_check
+from orderwright.domain.process.core.check_requests import request_check
+from orderwright.domain.process.core.context import Changes, Context, after, on_fulfillment
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse, bundles_in_stock
 from orderwright.domain.process.stock import allocation

@@ -15,17 +15,10 @@ from orderwright.domain.errors import Incident
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.events import EditRefused, HoldReason
 from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, capture_without_call, key_of
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    external_call,
-    on_payment,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_payment
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import external_call, unexpected_response
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import sync

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.core.context import Context, StepResult, on_order, on_payment, parcel_stock
+from orderwright.domain.process.core.context import Context, StepResult, on_order, on_payment
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -21,7 +21,7 @@ def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str
     """Return the stock streams of the order's backorders, its unshipped parcels and its pending edit."""
     open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
     streams = backordered_stock(view) | stock_to_edit(view, warehouses)
-    return streams.union(*(parcel_stock(view, number) for number in open_parcels))
+    return streams.union(*(view.parcel_stock(number) for number in open_parcels))
 
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:

@@ -11,12 +11,13 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
 from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.prices import kept_units, priced_items, totals
-from orderwright.domain.process.core.context import Changes, Context, StepResult, after, unexpected_response
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.ordinals import ReturnEmail, Template, parse_email, return_email_ordinal
+from orderwright.domain.process.core.pending_calls import unexpected_response
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream

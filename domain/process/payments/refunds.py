@@ -16,18 +16,11 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    external_call,
-    idempotency_key,
-    on_payment,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, on_payment
 from orderwright.domain.process.core.events import OutsideRefundApproved
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
+from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.sync import request_sync

@@ -20,20 +20,10 @@ from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
 from orderwright.domain.payment.provider_comparison import captures_and_voids
 from orderwright.domain.payment.state import AMOUNT_MISMATCH
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    external_call,
-    idempotency_key,
-    on_order,
-    on_payment,
-    unexpected_response,
-    with_hold,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order, on_payment, with_hold
 from orderwright.domain.process.core.jobs import REFUND_APPROVAL, JobKey
 from orderwright.domain.process.core.order_view import OrderView, extend
+from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.process.payments.balance import refunds_due

@@ -19,17 +19,10 @@ from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.payment.surcharge import capture_without_call
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    on_order,
-    on_payment,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, on_order, on_payment
 from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.pending_calls import is_open, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered

@@ -12,18 +12,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldReason, PlaceHold, Service
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    on_order,
-    parcel_stock,
-    unexpected_response,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, on_order
 from orderwright.domain.process.core.events import RecoveryChecked
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
-from orderwright.domain.process.core.pending_calls import awaited
+from orderwright.domain.process.core.pending_calls import awaited, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
@@ -140,10 +133,10 @@ def stock_to_record(view: OrderView, response: outside.LostCalls, warehouses: Se
     if not (response.calls or response.shipped or may_plan):
         return set()
     if not view.has_unshipped_goods():  # only a cancelled parcel can have left unrecorded
-        return set().union(*(parcel_stock(view, n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
+        return set().union(*(view.parcel_stock(n) for n, parcel in view.fulfillments.items() if parcel.stood_down))
     skus = {line.sku for line in view.placed.lines if not line.digital}
     streams = {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
-    return streams.union(backordered_stock(view), *(parcel_stock(view, number) for number in view.fulfillments))
+    return streams.union(backordered_stock(view), *(view.parcel_stock(number) for number in view.fulfillments))
 
 
 def record_lost_calls(

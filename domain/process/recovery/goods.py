@@ -11,16 +11,8 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    on_fulfillment,
-    on_order,
-    parcel_stock,
-    request_check,
-)
+from orderwright.domain.process.core.check_requests import request_check
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_fulfillment, on_order
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.capture_amounts import parcel_value
@@ -96,7 +88,7 @@ def record_charged_surplus(draft: Draft) -> Draft:
             continue
         trial = draft.copy()
         savepoint = draft.context.stock.savepoint()
-        if parcel and not parcel.has_left() and parcel_stock(draft.view, number):
+        if parcel and not parcel.has_left() and draft.view.parcel_stock(number):
             left = departures.record_shipped(trial.view, number, trial.context, by="recovery", tracking="", carrier="")
             trial.apply(left)
         for source, units in owed_surplus(trial.view).items():

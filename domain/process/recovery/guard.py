@@ -16,7 +16,6 @@ from orderwright.domain.process.core.context import (
     after,
     on_fulfillment,
     on_order,
-    parcel_stock,
     release,
 )
 from orderwright.domain.process.core.events import RecoveryRequested
@@ -112,7 +111,7 @@ def stock_to_dispatch(view: OrderView, key: JobKey, warehouses: Sequence[Warehou
     """Return the stock streams that `recover_first` needs for this job."""
     if not (view.process.recovery.shipped and key.step in _DISPATCH_CALLS):
         return set()
-    return parcel_stock(view, key.part) | stock_to_allocate(view, warehouses)
+    return view.parcel_stock(key.part) | stock_to_allocate(view, warehouses)
 
 
 def look_up_first(view: OrderView, result: StepResult) -> StepResult:

@@ -22,7 +22,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, editing
 from orderwright.domain.order.cancellation import open_units
-from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
+from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units, request_check
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -31,8 +31,6 @@ from orderwright.domain.process.core.context import (
     on_order,
     on_stock,
     on_stocks,
-    parcel_stock,
-    request_check,
 )
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shipping.goods_checks import left_with_unknown_contents
@@ -95,7 +93,7 @@ def record_shipped(  # noqa: PLR0913 - one argument per report field
 def deduct_allocated(view: OrderView, number: int, context: Context) -> Changes:
     """Deduct the units that are allocated to the parcel from the stock on hand."""
     shipped = stocks.ConfirmShipped(fulfillment_id=fulfillment_id(view.order_id, number))
-    return on_stocks(context, [(stream, shipped) for stream in sorted(parcel_stock(view, number))])
+    return on_stocks(context, [(stream, shipped) for stream in sorted(view.parcel_stock(number))])
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:

@@ -8,17 +8,10 @@ from datetime import datetime
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process.core.context import (
-    Context,
-    StepResult,
-    external_call,
-    idempotency_key,
-    on_fulfillment,
-    unexpected_response,
-    with_hold,
-)
+from orderwright.domain.process.core.context import Context, StepResult, on_fulfillment, with_hold
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.shipping.departures import deduct_allocated
 from orderwright.domain.process.shipping.label_requests import label_request

@@ -24,18 +24,16 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     after,
-    external_call,
-    idempotency_key,
     on_fulfillment,
     on_order,
     on_payment,
     on_stock,
     release,
-    unexpected_response,
     with_hold,
 )
 from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
 from orderwright.domain.process.shipping.tracking import tracking_interval

@@ -14,19 +14,11 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.process.core import ordinals
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    on_box,
-    on_fulfillment,
-    parcel_stock,
-    unexpected_response,
-    with_hold,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, on_box, on_fulfillment, with_hold
 from orderwright.domain.process.core.events import StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.core.pending_calls import unexpected_response
 from orderwright.domain.process.shipping.departures import record_shipped
 from orderwright.domain.streams import order_stream, process_stream
 
@@ -87,7 +79,7 @@ def tracking_interval(waited: timedelta, intervals: Sequence[timedelta] = TRACKI
 def stock_to_ship(view: OrderView, number: int) -> set[str]:
     """Return the stock streams that a carrier scan would change. Tracking a shipped parcel locks no stock."""
     parcel = view.fulfillments.get(number)
-    return parcel_stock(view, number) if parcel and not parcel.has_left() else set()
+    return view.parcel_stock(number) if parcel and not parcel.has_left() else set()
 
 
 def poll_ordinals(view: OrderView, number: int) -> list[int]:

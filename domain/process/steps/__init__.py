@@ -11,10 +11,10 @@ from datetime import datetime, timedelta
 
 from orderwright.domain import outside
 from orderwright.domain.payment import RecordUnknown
-from orderwright.domain.process.core.context import Context, StepResult, StockBook, on_payment, unexpected_response
+from orderwright.domain.process.core.context import Context, StepResult, StockBook, on_payment
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.core.pending_calls import is_open
+from orderwright.domain.process.core.pending_calls import is_open, unexpected_response
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync import sync_first

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from orderwright.domain.outside import Answer
 from orderwright.domain.process.core import manual_responses
-from orderwright.domain.process.core.context import Changes, Context, StepResult, parcel_stock
+from orderwright.domain.process.core.context import Changes, Context, StepResult
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -102,7 +102,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         dependency="warehouse",
         begin=picking.begin_pick,
         conclude=picking.conclude_pick,
-        stock_to_conclude=parcel_stock,
+        stock_to_conclude=OrderView.parcel_stock,
         runs_while_blocked=False,
         manual=ManualResolution(
             build_response=manual_responses.pick_accepted,
@@ -116,7 +116,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         dependency="warehouse",
         begin=picking.begin_ship,
         conclude=picking.conclude_ship,
-        stock_to_conclude=parcel_stock,
+        stock_to_conclude=OrderView.parcel_stock,
         runs_while_blocked=True,
     ),
     Step.STAND_DOWN: StepDefinition(
@@ -138,7 +138,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         dependency="carrier",
         begin=parcels.begin_hand_over,
         conclude=parcels.conclude_hand_over,
-        stock_to_conclude=parcel_stock,
+        stock_to_conclude=OrderView.parcel_stock,
         runs_while_blocked=False,
         manual=ManualResolution(
             build_response=manual_responses.parcel_accepted,

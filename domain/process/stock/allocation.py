@@ -23,6 +23,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import Component, Recipe
 from orderwright.domain.order import CancelReason, Order, ShippingPolicy
 from orderwright.domain.process.core import warehouse_selection
+from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import (
     Changes,
     Context,
@@ -32,7 +33,6 @@ from orderwright.domain.process.core.context import (
     on_order,
     on_stocks,
     release,
-    request_check,
 )
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView

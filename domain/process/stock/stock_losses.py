@@ -15,8 +15,8 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process.core.check_requests import questioned_units
-from orderwright.domain.process.core.context import Changes, Context, on_fulfillment, on_order, release, request_check
+from orderwright.domain.process.core.check_requests import questioned_units, request_check
+from orderwright.domain.process.core.context import Changes, Context, on_fulfillment, on_order, release
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.streams import fulfillment_id
