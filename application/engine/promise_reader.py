@@ -6,16 +6,8 @@ from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import EventStore, StockStore
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.steps import StockBook
-from orderwright.domain.process.stock.promise_dates import (
-    Arrival,
-    Place,
-    Promise,
-    PromiseRules,
-    Queued,
-    Supply,
-    awaited_skus,
-    promise,
-)
+from orderwright.domain.process.stock import promise_dates
+from orderwright.domain.process.stock.promise_dates import Arrival, Place, Promise, PromiseRules, Queued, Supply
 from orderwright.domain.streams import stock_stream
 
 
@@ -29,7 +21,7 @@ class PromiseReader:
 
     def promises(self, views: Sequence[OrderView]) -> list[Promise]:
         """Return the dates of these orders, given the current stock."""
-        skus = {sku for view in views for sku in awaited_skus(view.order)}
+        skus = {sku for view in views for sku in promise_dates.awaited_skus(view.order)}
         homes = {backorder.warehouse for view in views for backorder in view.order.backorders}
         warehouses = homes.union(self._rules.warehouses or ())
         streams = {stock_stream(warehouse, sku) for warehouse in warehouses for sku in skus}
@@ -38,7 +30,7 @@ class PromiseReader:
         book, order_ids = cache.book(streams), {view.order_id for view in views}
         has_dates = any(item.expected_on for stream in streams for item in book[stream].incoming.values())
         supplies = {sku: _supplies(book, sku, warehouses, order_ids) for sku in skus} if has_dates else {}
-        return [promise(view, supplies, self._rules, self._events.now()) for view in views]
+        return [promise_dates.promise(view, supplies, self._rules, self._events.now()) for view in views]
 
 
 def _supplies(book: StockBook, sku: str, warehouses: Collection[str], order_ids: Collection[str]) -> dict[str, Supply]:

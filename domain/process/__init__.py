@@ -13,10 +13,8 @@ from orderwright.domain.process.core.events import MoneyOwedSettled as MoneyOwed
 from orderwright.domain.process.core.events import OutsideRefundApproved as OutsideRefundApproved
 from orderwright.domain.process.core.events import ProcessEvent as ProcessEvent
 from orderwright.domain.process.core.events import RecoveryChecked as RecoveryChecked
-from orderwright.domain.process.core.events import RecoveryRequested as RecoveryRequested
 from orderwright.domain.process.core.events import ServiceMessageReceived as ServiceMessageReceived
 from orderwright.domain.process.core.events import ShopChange as ShopChange
-from orderwright.domain.process.core.events import ShopChangeDetected as ShopChangeDetected
 from orderwright.domain.process.core.events import StepDiscarded as StepDiscarded
 from orderwright.domain.process.core.events import StepEvent as StepEvent
 from orderwright.domain.process.core.events import StepFailed as StepFailed

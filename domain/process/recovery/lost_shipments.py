@@ -8,12 +8,7 @@ therefore dispatches nothing until staff have reported each lost parcel, unless 
 
 from orderwright.domain.payment import surcharge
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.capture_amounts import (
-    outstanding_value,
-    unused_credit,
-    value_handed_over,
-    value_paid,
-)
+from orderwright.domain.process.payments import capture_amounts
 from orderwright.domain.streams import fulfillment_id
 
 
@@ -36,9 +31,9 @@ def have_all_goods_left(view: OrderView) -> bool:
     # A lost capture that matched no parcel is recorded as an external capture. Such "credit" lowers the value
     # that is outstanding for the remaining goods.
     is_only_for_edits = all(map(surcharge.is_capture_id, view.payment.external_captures))
-    has_lost_capture = unused_credit(view) > 0 and not is_only_for_edits
+    has_lost_capture = capture_amounts.unused_credit(view) > 0 and not is_only_for_edits
     has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
-    return has_lost_capture and not has_free_line and outstanding_value(view).amount == 0
+    return has_lost_capture and not has_free_line and capture_amounts.outstanding_value(view).amount == 0
 
 
 def _has_left(view: OrderView, number: int) -> bool:
@@ -73,5 +68,5 @@ def _unexplained_captures(view: OrderView) -> int:
     """Return the captured money that no recorded shipment explains. The payment of an edit is no sign of a shipment."""
     captures = view.payment.external_captures
     for_edits = sum(amount.amount for key, amount in captures.items() if surcharge.is_capture_id(key))
-    shipped_unpaid = value_handed_over(view).amount - value_paid(view).amount
-    return unused_credit(view) - for_edits - shipped_unpaid
+    shipped_unpaid = capture_amounts.value_handed_over(view).amount - capture_amounts.value_paid(view).amount
+    return capture_amounts.unused_credit(view) - for_edits - shipped_unpaid

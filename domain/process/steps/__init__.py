@@ -18,7 +18,7 @@ from orderwright.domain.process.core.pending_calls import is_open, unexpected_re
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.payments.sync import sync_first
-from orderwright.domain.process.recovery import guard as recovery
+from orderwright.domain.process.recovery import guard
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 
@@ -30,14 +30,14 @@ def begin(view: OrderView, job: Job, context: Context) -> StepResult:
 
     After a database restore, or if the payment may have changed at the provider, a comparison must come first.
     """
-    recovery_result = recovery.recover_first(view, job.key, context) if context.restore else None
+    recovery_result = guard.recover_first(view, job.key, context) if context.restore else None
     if recovery_result is not None:
         return recovery_result
     sync_request = sync_first(view, job.key, context) if context.policy.sync_payments else None
     if sync_request is not None:
         return sync_request
     result = DEFINITIONS[job.key.step].begin(view, job.key, context)
-    return recovery.look_up_first(view, result) if context.restore else result
+    return guard.look_up_first(view, result) if context.restore else result
 
 
 def conclude(view: OrderView, job: Job, response: outside.Answer, context: Context) -> StepResult:
@@ -73,7 +73,7 @@ def may_have_taken_effect(view: OrderView, job: Job) -> bool:
 def stock_to_begin(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams that `begin` needs: the step's own, or else those that `recover_first` may change."""
     streams = DEFINITIONS[key.step].stock_to_begin
-    return streams(view, warehouses) if streams else recovery.stock_to_dispatch(view, key, warehouses)
+    return streams(view, warehouses) if streams else guard.stock_to_dispatch(view, key, warehouses)
 
 
 def stock_to_conclude(view: OrderView, key: JobKey) -> set[str]:

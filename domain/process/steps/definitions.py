@@ -15,7 +15,7 @@ from orderwright.domain.process.edits import steps as edit_steps
 from orderwright.domain.process.orders import cancel_and_close, notifications
 from orderwright.domain.process.payments import refunds, sync
 from orderwright.domain.process.payments import steps as payment_steps
-from orderwright.domain.process.recovery import check as recovery
+from orderwright.domain.process.recovery.check import begin_recover, conclude_recover
 from orderwright.domain.process.returns import return_labels
 from orderwright.domain.process.shipping import parcels, picking, tracking
 from orderwright.domain.process.stock import allocation
@@ -257,8 +257,8 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.RECOVER: StepDefinition(
         description="compare the order with the providers after a restore",
         dependency="payment",  # most checks need only one payment lookup
-        begin=recovery.begin_recover,
-        conclude=recovery.conclude_recover,
+        begin=begin_recover,
+        conclude=conclude_recover,
         runs_while_blocked=True,
         implied_by=Step.AUTHORIZE,
     ),
