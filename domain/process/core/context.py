@@ -237,6 +237,14 @@ def with_hold(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Ch
     return rejection + on_order(view, hold)
 
 
+def cancel_unshipped(view: OrderView, reason: orders.CancelReason, context: Context, *, note: str, by: str) -> Changes:
+    """Request the cancellation of all goods that have not been handed over."""
+    command = orders.RequestCancellation(
+        reason=reason, note=note, by=by, at=context.now, handed_over=view.handed_over()
+    )
+    return on_order(view, command)
+
+
 def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context: Context) -> Changes:
     """Release the stock allocated to these units of a parcel."""
     changes: Changes = ()

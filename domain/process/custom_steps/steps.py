@@ -8,11 +8,11 @@ from datetime import timedelta
 
 from msgspec.structs import replace
 
-from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.custom_steps import events
 from orderwright.domain.custom_steps.planned_step import PlannedStep
-from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order
+from orderwright.domain.order import CancelReason
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, cancel_unshipped
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import unexpected_response
@@ -114,14 +114,8 @@ def time_out(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if action == "cancel" and not can_cancel:
         action = "hold"
     if action == "cancel":
-        command = orders.RequestCancellation(
-            reason=orders.CancelReason.EXPIRED,
-            note=f"the step {task.step.name} timed out",
-            by="timer",
-            at=context.now,
-            handed_over=view.handed_over(),
-        )
-        cancellation = on_order(view, command)
+        note = f"the step {task.step.name} timed out"
+        cancellation = cancel_unshipped(view, CancelReason.EXPIRED, context, note=note, by="timer")
     timed_out = events.CustomStepTimedOut(name=task.step.name, parcel=task.parcel, action=action, at=context.now)
     return StepResult(changes=record(view, timed_out) + cancellation)
 

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.core.context import Context, StepResult, on_order, on_payment
+from orderwright.domain.process.core.context import Context, StepResult, cancel_unshipped, on_order, on_payment
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -50,14 +50,8 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
         )
         return StepResult(changes=on_order(view, release))
     reason = CancelReason.DECLINED if expired.reason is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
-    command = orders.RequestCancellation(
-        reason=reason,
-        note=f"the hold {expired.name} expired",
-        by="timer",
-        at=context.now,
-        handed_over=view.handed_over(),
-    )
-    return StepResult(changes=on_order(view, command))
+    note = f"the hold {expired.name} expired"
+    return StepResult(changes=cancel_unshipped(view, reason, context, note=note, by="timer"))
 
 
 def begin_close(view: OrderView, _key: JobKey, context: Context) -> StepResult:

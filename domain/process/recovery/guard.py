@@ -6,18 +6,10 @@ from datetime import timedelta
 from msgspec.structs import replace
 
 from orderwright.domain import outside
-from orderwright.domain.fulfillment import LabelRefundStarted, StandDown, StandDownStarted
-from orderwright.domain.order import HoldReason, PlaceHold, ReduceAssignment
+from orderwright.domain.fulfillment import LabelRefundStarted, StandDownStarted
+from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process.core.context import (
-    Changes,
-    Context,
-    StepResult,
-    after,
-    on_fulfillment,
-    on_order,
-    release,
-)
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order
 from orderwright.domain.process.core.events import RecoveryRequested
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -26,7 +18,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.recovery.goods import create_parcels_to_report, record_shipment, request_recount
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
-from orderwright.domain.process.stock.allocation import stock_to_allocate
+from orderwright.domain.process.stock.allocation import stock_to_allocate, withdraw_parcel
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, process_stream
 
 _DISPATCH_CALLS = {Step.LABEL: "label", Step.PICK: "pick", Step.HAND_OVER: "scan"}
@@ -82,7 +74,9 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
         return None
     if not unrecorded_parcels(view):
         has_lost_number = key.part in view.process.recovery.shipped
-        return StepResult(changes=_plan_again(view, key.part, context)) if has_lost_number else None
+        if has_lost_number:  # the providers know that number for other goods, so the units need a new one
+            return StepResult(changes=withdraw_parcel(view, key.part, "number used before the restore", context))
+        return None
     if not have_all_goods_left(view):
         plan = create_parcels_to_report(view, context)
         note = "goods have shipped after the backup, and the providers do not show which"
@@ -94,17 +88,6 @@ def _instead_of_dispatch(view: OrderView, key: JobKey, context: Context) -> Step
     lost_keys = view.process.recovery.unrecorded
     repeats_last_lost_call = f"{series}:{key.ordinal}" in lost_keys and f"{series}:{key.ordinal + 1}" not in lost_keys
     return None if repeats_last_lost_call else StepResult(changes=record_shipment(view, key.part, context))
-
-
-def _plan_again(view: OrderView, number: int, context: Context) -> Changes:
-    """Withdraw a parcel, so that its units get a new number. The providers know its number for other goods."""
-    parcel = view.fulfillments[number]
-    parcel_id = fulfillment_id(view.order_id, number)
-    return (
-        on_fulfillment(view, number, StandDown(reason="number used before the restore", at=context.now))
-        + on_order(view, ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now))
-        + release(parcel.warehouse(), parcel_id, parcel.units, context)
-    )
 
 
 def stock_to_dispatch(view: OrderView, key: JobKey, warehouses: Sequence[Warehouse]) -> set[str]:

@@ -37,7 +37,7 @@ from orderwright.domain.process.core.pending_calls import external_call, idempot
 from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
 from orderwright.domain.process.shipping.tracking import tracking_interval
-from orderwright.domain.process.stock.allocation import next_warehouse
+from orderwright.domain.process.stock.allocation import next_warehouse, withdraw_parcel
 from orderwright.domain.streams import fulfillment_id, stock_stream
 from orderwright.domain.values import Units, add_units, by_line, by_sku, common_units
 
@@ -125,7 +125,9 @@ def conclude_pick(view: OrderView, key: JobKey, response: outside.Answer, contex
         case outside.Refused(code=code):
             rejection = on_fulfillment(view, key.part, fulfillments.RecordPick(refused=code, at=context.now))
             if rejection and _can_route_again(view, key.part, context):
-                return StepResult(changes=rejection + _route_again(after(view, rejection), key.part, context))
+                # The order allocates the units without this warehouse, and refunds the parcel's label.
+                withdrawal = withdraw_parcel(after(view, rejection), key.part, "refused", context, reroute=True)
+                return StepResult(changes=rejection + withdrawal)
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"pick refused ({code})", by=WAREHOUSE, at=context.now)
             return StepResult(changes=with_hold(view, rejection, hold))
         case _:
@@ -141,25 +143,6 @@ def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
     has_own_services = bool(parcel.service_name()) or any(setup.own_service for setup in setups)
     has_other_warehouse = any(warehouse.id != parcel.warehouse() for warehouse in context.warehouses)
     return has_own_services and has_other_warehouse
-
-
-def _route_again(view: OrderView, number: int, context: Context) -> Changes:
-    """Cancel a refused parcel, so that the order allocates its units without that warehouse and refunds its label."""
-    parcel = view.fulfillments[number]
-    parcel_id = fulfillment_id(view.order_id, number)
-    warehouse = parcel.warehouse()
-    reduce = orders.ReduceAssignment(
-        fulfillment_id=parcel_id,
-        units=parcel.units,
-        at=context.now,
-        excludes="warehouse",
-        waits_at=next_warehouse(view, warehouse, context),
-    )
-    return (
-        on_fulfillment(view, number, fulfillments.StandDown(reason="refused", at=context.now))
-        + on_order(view, reduce)
-        + release(warehouse, parcel_id, parcel.units, context)
-    )
 
 
 def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:

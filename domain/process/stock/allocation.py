@@ -29,6 +29,7 @@ from orderwright.domain.process.core.context import (
     Context,
     StepResult,
     after,
+    cancel_unshipped,
     on_fulfillment,
     on_order,
     on_stocks,
@@ -355,14 +356,10 @@ def _wait_for_stock(view: OrderView, changes: Changes, context: Context) -> Step
     since = view.order.short_since
     if since is None or context.now < since + context.policy.backorder_wait:
         return StepResult(changes=changes, again_after=context.policy.backorder_recheck)
-    command = orders.RequestCancellation(
-        reason=CancelReason.INVENTORY,
-        note="out of stock for too long",
-        by="backorder",
-        at=context.now,
-        handed_over=view.handed_over(),
+    cancellation = cancel_unshipped(
+        view, CancelReason.INVENTORY, context, note="out of stock for too long", by="backorder"
     )
-    return StepResult(changes=changes + on_order(view, command))
+    return StepResult(changes=changes + cancellation)
 
 
 def create_parcel(view: OrderView, assignment: orders.Assignment, setup: WarehouseSetup, context: Context) -> Changes:
@@ -372,6 +369,20 @@ def create_parcel(view: OrderView, assignment: orders.Assignment, setup: Warehou
     if not assignment.warehouse or setup.untracked:
         return changes
     return changes + allocate_stock(view, assignment, context)
+
+
+def withdraw_parcel(view: OrderView, number: int, reason: str, context: Context, *, reroute: bool = False) -> Changes:
+    """Cancel a parcel, so that the order allocates its units again. With `reroute`, the order avoids its warehouse."""
+    parcel = view.fulfillments[number]
+    parcel_id = fulfillment_id(view.order_id, number)
+    reduce = orders.ReduceAssignment(fulfillment_id=parcel_id, units=parcel.units, at=context.now)
+    if reroute:
+        reduce = replace(reduce, excludes="warehouse", waits_at=next_warehouse(view, parcel.warehouse(), context))
+    return (
+        on_fulfillment(view, number, fulfillments.StandDown(reason=reason, at=context.now))
+        + on_order(view, reduce)
+        + release(parcel.warehouse(), parcel_id, parcel.units, context)
+    )
 
 
 def allocate_stock(
