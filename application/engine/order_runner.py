@@ -183,7 +183,7 @@ class _OrderRunner:
         self._events: list[tuple[str, Any]] = []
         self._expected = dict(order.view.versions)
         self._calls: dict[JobKey, Call] = {}
-        self._rescheduled: dict[JobKey, StepResult] = {}
+        self._rescheduled: dict[JobKey, timedelta] = {}
         self._failures: dict[JobKey, Retry | GiveUp] = {}
         self._carried: dict[JobKey, Job] = {}
         self._deferred: list[Job] = []
@@ -294,7 +294,7 @@ class _OrderRunner:
         """Requeue jobs that were obsolete when their turn came, but that a later step made required again."""
         now = self._context.now
         for key in self._skipped & required.keys():
-            self._rescheduled[key] = StepResult(again_after=max(required[key].due or now, now) - now)
+            self._rescheduled[key] = max(required[key].due or now, now) - now
 
     def _fail_jobs_without_progress(self, touched: Mapping[JobKey, Job], required: Collection[JobKey]) -> None:
         """Fail jobs that did nothing but are still required, because they would repeat forever."""
@@ -341,7 +341,7 @@ class _OrderRunner:
                 self._view.placed.person.owner,
             )
         elif step_result.again_after is not None:
-            self._rescheduled[job.key] = step_result
+            self._rescheduled[job.key] = step_result.again_after
 
     def _apply(self, step_result: StepResult) -> None:
         before = self._view
@@ -411,9 +411,7 @@ class _OrderRunner:
         if key in self._calls:
             return JobDisposition(key=key, epoch=epoch, state="running")
         if key in self._rescheduled:
-            again_after = self._rescheduled[key].again_after
-            assert again_after is not None  # noqa: S101 - checked in `_attempt`
-            return JobDisposition(key=key, epoch=epoch, state="answered", due_in=again_after)
+            return JobDisposition(key=key, epoch=epoch, state="answered", due_in=self._rescheduled[key])
         raise AssertionError(f"{key} has no disposition")
 
     def _meta(self, cause: Job) -> Meta:

@@ -148,7 +148,7 @@ def _lack_of_warehouse(view: OrderView) -> str:
 
 
 def _label_advice(view: OrderView, release: Action) -> Advice:
-    parcels = {n: parcel for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)}
+    parcels = view.unshipped_parcels()
     if any(parcel.voided for parcel in parcels.values()):
         advice = "Release the order to buy a new label, or report the parcel as shipped with another one."
         return advice, (release, *_reports_if_left(view, [n for n, parcel in parcels.items() if parcel.voided]))
@@ -285,16 +285,14 @@ def _lost_edit_advice(view: OrderView, number: int, release: Action) -> Advice:
 
 
 def _refused_labels(view: OrderView) -> Iterator[str]:
-    for number, parcel in view.fulfillments.items():
+    for number, parcel in view.unshipped_parcels().items():
         is_refused = parcel.label_error and not parcel.label_error.startswith((MISSING_DATA, LABEL_UNAVAILABLE))
-        if is_refused and not (parcel.stood_down or parcel.handed_over):
+        if is_refused:
             yield f"the carrier refused the label of parcel {number} ({code_in_words(parcel.label_error)})"
 
 
 def _label_problems(view: OrderView) -> Iterator[str]:
-    for number, parcel in view.fulfillments.items():
-        if parcel.stood_down or parcel.handed_over:
-            continue
+    for number, parcel in view.unshipped_parcels().items():
         if parcel.voided:
             yield f"the label of parcel {number} was voided at the provider"
         elif parcel.label_error.startswith(MISSING_DATA):

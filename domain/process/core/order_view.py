@@ -117,6 +117,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
         parcels = self.fulfillments.values()
         return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
 
+    def unshipped_parcels(self) -> dict[int, Fulfillment]:
+        """Return, by number, the parcels that are neither shipped nor cancelled."""
+        return {n: parcel for n, parcel in self.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)}
+
     def can_cancel(self) -> bool:
         """Return whether a cancellation could still stop any unit."""
         return bool(open_units(self.order, self.handed_over()))

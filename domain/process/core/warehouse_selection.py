@@ -205,14 +205,7 @@ def _covered_units(
     """Return how many units of `demand` this warehouse could ship, without changing `stock`."""
     if bundles:
         return by_line(_allocate_with_bundles(warehouse, demand, dict(stock), bundles)[0]).total()
-    free_by_sku: dict[str, int] = {}
-    covered = 0
-    for units in demand:
-        free = free_by_sku.setdefault(units.sku, max(0, stock.get((warehouse, units.sku), 0)))
-        taken = min(units.quantity, free)
-        free_by_sku[units.sku] = free - taken
-        covered += taken
-    return covered
+    return sum(min(quantity, max(0, stock.get((warehouse, sku), 0))) for sku, quantity in by_sku(demand).items())
 
 
 def _allocate_with_bundles(

@@ -19,9 +19,8 @@ from orderwright.domain.process.stock.allocation import backordered_stock, end_p
 
 def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
     """Return the stock streams of the order's backorders, its unshipped parcels and its pending edit."""
-    open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
     streams = backordered_stock(view) | stock_to_edit(view, warehouses)
-    return streams.union(*(view.parcel_stock(number) for number in open_parcels))
+    return streams.union(*(view.parcel_stock(number) for number in view.unshipped_parcels()))
 
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:

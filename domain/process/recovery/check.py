@@ -277,7 +277,7 @@ def _ships_without_evidence(view: OrderView, response: outside.LostCalls, contex
     """Return whether staff can ship the goods with neither a capture nor a new label following."""
     placed = view.placed
     payment = view.payment
-    parcels = [parcel for parcel in view.fulfillments.values() if not (parcel.handed_over or parcel.stood_down)]
+    parcels = view.unshipped_parcels().values()
     is_pickup = placed.service is Service.PICK_UP and not any(parcel.pick for parcel in parcels)
     setups = [WarehouseSetup.of(parcel.created) for parcel in parcels if parcel.created]
     if view.order.to_plan():

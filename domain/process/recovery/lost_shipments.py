@@ -17,7 +17,8 @@ def unrecorded_parcels(view: OrderView) -> list[int]:
     noted = view.process.recovery.shipped
     if not (noted and view.has_unshipped_goods()):
         return []
-    unreported = [number for number in sorted(noted) if not _has_left(view, number)]
+    departed = {number for number, parcel in view.fulfillments.items() if parcel.has_left()}
+    unreported = sorted(noted.keys() - departed)
     for other in sorted(view.fulfillments.keys() - noted.keys()):  # each can stand for one lost parcel
         if reported := next((number for number in unreported if _is_reported_as(view, number, other)), 0):
             unreported.remove(reported)
@@ -34,11 +35,6 @@ def have_all_goods_left(view: OrderView) -> bool:
     has_lost_capture = capture_amounts.unused_credit(view) > 0 and not is_only_for_edits
     has_free_line = view.order.placed is not None and any(line.amount == 0 for line in view.order.placed.lines)
     return has_lost_capture and not has_free_line and capture_amounts.outstanding_value(view).amount == 0
-
-
-def _has_left(view: OrderView, number: int) -> bool:
-    parcel = view.fulfillments.get(number)
-    return parcel is not None and parcel.has_left()
 
 
 def _is_reported_as(view: OrderView, lost: int, other: int) -> bool:

@@ -170,11 +170,7 @@ def _release_label_hold(view: OrderView, number: int, by: str, context: Context)
 
 def _parcels_without_labels(view: OrderView) -> list[int]:
     """Return the unshipped parcels whose label was rejected or voided."""
-    return [
-        number
-        for number, parcel in view.fulfillments.items()
-        if (parcel.voided or parcel.label_error) and not (parcel.handed_over or parcel.stood_down)
-    ]
+    return [number for number, parcel in view.unshipped_parcels().items() if parcel.voided or parcel.label_error]
 
 
 def _deduct_unplanned(view: OrderView, number: int, units: tuple[Units, ...], by: str, context: Context) -> Changes:

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
@@ -9,6 +11,9 @@ from orderwright.domain.process.core.events import ShopChange
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.shops.changes import can_still_ship, conflict_hold_label, has_shipped, open_conflicts
 from orderwright.domain.returns import ReturnStatus
+
+_SHIPPED_IN_SHOP = "If the goods have left, cancel them here, and write them off if they came from your stock."
+_PAYMENT_IN_DOUBT = "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order."
 
 
 def change_items(view: OrderView) -> Iterator[Item]:
@@ -39,25 +44,18 @@ def conflict_items(view: OrderView) -> Iterator[Item]:
     for key, conflict in open_conflicts(view).items():
         advice = "Compare the order with the shop, correct either side, then dismiss this item."
         actions = [dismiss_action(view, key)]
-        hold = f'"{conflict_hold_label(conflict.hold)}"'
-        if conflict.hold and _can_stop_goods(view) and conflict.is_shipped:
-            advice = (
-                "If the goods have left, cancel them here, and write them off if they came from your stock. "
-                f"Release the hold {hold} only for goods that must still ship."
-            )
-            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
-            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
-        elif conflict.hold and _can_stop_goods(view) and conflict.is_payment_in_doubt:
-            advice = (
-                "Check the payment in the shop. Cancel the goods that are not paid for, or the whole order. Release "
-                f"the hold {hold} only for goods that must still ship."
-            )
-            release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold, when=Condition.SHIP_REGARDLESS)
-            actions = [Action(ActionName.CANCEL_ORDER, view.order_id), release, *actions]
-        elif conflict.hold and _can_stop_goods(view):
-            advice = "Compare the order with the shop. Cancel it, or correct it, before you release its hold."
+        if conflict.hold and _can_stop_goods(view):
             release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=conflict.hold)
-            actions = [release, Action(ActionName.CANCEL_ORDER, view.order_id), *actions]
+            cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+            if conflict.is_shipped or conflict.is_payment_in_doubt:
+                advice = _SHIPPED_IN_SHOP if conflict.is_shipped else _PAYMENT_IN_DOUBT
+                advice += (
+                    f' Release the hold "{conflict_hold_label(conflict.hold)}" only for goods that must still ship.'
+                )
+                actions = [cancel, replace(release, when=Condition.SHIP_REGARDLESS), *actions]
+            else:
+                advice = "Compare the order with the shop. Cancel it, or correct it, before you release its hold."
+                actions = [release, cancel, *actions]
         problem = conflict.description[0].upper() + conflict.description[1:]
         yield Item(
             kind=Kind.SHOP_CHANGE,
