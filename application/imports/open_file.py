@@ -10,11 +10,10 @@ from orderwright.application.files.text_files import TextLines, UnreadableTextEr
 from orderwright.application.files.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.application.imports.draft_mapping import draft_mapping
 from orderwright.application.imports.format_detection import detect_format, read_start
-from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.json_file import READERS, JsonFile
 from orderwright.application.imports.mapping import TableMapping, builtin_mapping
 from orderwright.application.imports.order_conversion import ImportOptions
-from orderwright.application.imports.order_file import NativeFile, OrderFile
+from orderwright.application.imports.order_file import NativeFile, OrderFile, RecordGroups
 from orderwright.application.imports.spreadsheet_file import TableFile
 from orderwright.domain.errors import CommandRefused
 

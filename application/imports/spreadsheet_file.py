@@ -13,10 +13,9 @@ from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import TextLines
 from orderwright.application.files.xlsx_reader import XlsxLines
 from orderwright.application.imports.draft_mapping import looks_like_rates
-from orderwright.application.imports.grouping import RecordGroups
 from orderwright.application.imports.mapping import TableMapping
 from orderwright.application.imports.order_conversion import ImportOptions, ShopOrder, SkipReason, convert
-from orderwright.application.imports.order_file import OrderFile
+from orderwright.application.imports.order_file import OrderFile, RecordGroups
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.intake.submit_report import RejectedLine
 
