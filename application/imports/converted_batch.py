@@ -1,13 +1,19 @@
-"""Convert a batch of imported orders to Orderwright's format. Classify each order as valid, skipped or rejected."""
+"""Convert batches of imported orders to Orderwright's format. Classify each order as valid, skipped or rejected.
 
+This needs no database. The importer stores the batches, whereas dry runs and the demo only `preview` them.
+"""
+
+from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
+from dataclasses import dataclass
+from typing import Any, NamedTuple
 
-from orderwright.application.files.json_stream_splitter import NumberedLine
+from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine
+from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.imports.amount_inference import TotalMismatch
 from orderwright.application.imports.order_conversion import ShopOrder, SkipReason
 from orderwright.application.imports.order_file import OrderFile
-from orderwright.application.intake.submit_report import RejectedLine, Tally, Writer
+from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.submission.parse import encode_order
 
@@ -71,3 +77,35 @@ class ConvertedBatch:
     def _write(self, record: NumberedLine, rejection: RejectedLine) -> None:
         if self._rejects is not None:
             self._rejects.write(self._file.format_reject(record.raw, rejection))
+
+
+@dataclass(frozen=True, slots=True)
+class Preview:
+    """The result of a dry run.
+
+    The report counts valid orders as accepted. `totals` is their value in minor units, by currency.
+    """
+
+    report: SubmitReport
+    first_orders: list[dict[str, Any]]
+    totals: dict[str, int]
+
+
+def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Preview:
+    """Read the whole file and keep the first `keep` valid orders."""
+    tally, totals = Tally(), Counter[str]()
+    orders: list[dict[str, Any]] = []
+    try:
+        for records in file.batches(500):
+            batch = ConvertedBatch(file, records, rejects)
+            for record, skipped in batch.skipped:
+                batch.warn_if_unshipped_items(record, skipped)
+            for _, converted, submission in batch.valid:
+                totals[submission.currency] += submission.total
+                if converted.order and len(orders) < keep:
+                    orders.append(converted.order)
+            batch.tally.accepted = len(batch.valid)
+            tally.add(batch.tally.report())
+    except (EndlessLineError, UnreadableTextError) as error:
+        tally.stopped = str(error)
+    return Preview(tally.report(), orders, dict(sorted(totals.items())))

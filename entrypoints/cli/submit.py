@@ -70,7 +70,7 @@ def submit(  # noqa: PLR0913 - one argument per option
         export = stack.enter_context(options.open(cli, path or source)) if dry_run or options.converts(path) else None
         rejects_file = stack.enter_context(_open_rejects(rejects, file, export))
         if dry_run and export:
-            from orderwright.application.imports.preview import preview
+            from orderwright.application.imports.converted_batch import preview
 
             result = preview(export, keep=PREVIEW_ORDERS, rejects=rejects_file)
             print_preview(cli, result, rejects)

@@ -11,7 +11,7 @@ from orderwright.application.queries.display_formatting import counted, format_m
 from orderwright.entrypoints.cli.command_decorator import Cli
 
 if TYPE_CHECKING:
-    from orderwright.application.imports.preview import Preview
+    from orderwright.application.imports.converted_batch import Preview
     from orderwright.application.intake.submit_report import SubmitReport
 
 REPORT_INTERVAL_S = 5.0
