@@ -1,26 +1,29 @@
-"""Read orders from a file and submit them to the pipeline, using bounded memory.
+"""Read orders from a file, pipe or terminal and submit them to the pipeline, using bounded memory.
 
 A background thread reads and parses while the main thread waits for the database. If a line is rejected, the report
 shows the line number, the invalid field and the reason. The remaining lines are still submitted. Submission is
 idempotent, so a user can submit the same file again after an interruption.
 """
 
+import os
+import stat
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from io import FileIO
 from queue import Empty, Full, Queue
 from typing import Generic, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
-from orderwright.application.intake.input_files import number_lines
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
-from orderwright.domain.errors import IntakeClosed, StoreUnavailable
+from orderwright.domain.errors import IntakeClosed, OrderwrightError, StoreUnavailable
 
 _TOO_LONG = (FieldError(field="order", reason=f"is longer than {MAX_BYTES} bytes"),)
 T = TypeVar("T")
@@ -35,7 +38,7 @@ class Acceptor(Protocol):
 
 
 class Source(Protocol):
-    """An open file; unbuffered for pipes and terminals (see `application.intake.input_files.open_source`)."""
+    """An open file; unbuffered for pipes and terminals (see `open_source`)."""
 
     def read(self, size: int, /) -> bytes | None: ...
 
@@ -257,3 +260,33 @@ class Prefetcher(Generic[T]):
                 self._queue.put(item, timeout=POLL_INTERVAL_S)
                 return True
         return False
+
+
+class UnreadableSourceError(OrderwrightError):
+    """The input cannot be opened for reading."""
+
+
+def open_source(name: str) -> FileIO:
+    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure.
+
+    The file is unbuffered. A thread that waits in a buffered read holds a lock that prevents the program from exiting.
+    """
+    label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
+    try:
+        file = FileIO(os.dup(0)) if name == "-" else FileIO(name)
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "invalid file name"
+        raise UnreadableSourceError(f"{label} cannot be read: {reason}") from error
+    if stat.S_ISDIR(os.fstat(file.fileno()).st_mode):
+        file.close()
+        raise UnreadableSourceError(f"{label} is a directory; specify a JSON Lines file")
+    os.set_blocking(file.fileno(), True)  # otherwise an empty pipe looks like end of file
+    return file
+
+
+def number_lines(lines: Iterable[bytes], *, limit: int, batch_size: int) -> Iterator[list[NumberedLine]]:
+    """Number the lines and return them in batches, dropping the content of lines over `limit` bytes."""
+    numbered = (
+        NumberedLine(number, raw if len(raw) <= limit + 1 else None) for number, raw in enumerate(lines, start=1)
+    )
+    return batches(numbered, batch_size)

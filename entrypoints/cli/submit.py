@@ -140,7 +140,7 @@ def _process_pool(
 
 @contextmanager
 def _open_source(name: str) -> "Iterator[FileIO]":
-    from orderwright.application.intake.input_files import UnreadableSourceError, open_source
+    from orderwright.application.intake.submit_file import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
         raise Usage("standard input is closed; specify a file to read the orders from")

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.files.json_stream_splitter import NumberedLine
-from orderwright.application.intake.input_files import UnreadableSourceError, number_lines, open_source
+from orderwright.application.intake.submit_file import UnreadableSourceError, number_lines, open_source
 
 
 def test_lines_are_numbered_and_batched() -> None:

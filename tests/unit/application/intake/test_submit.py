@@ -11,8 +11,7 @@ from collections.abc import Iterator, Sequence
 import pytest
 
 from orderwright.application.intake.accept import Accepted, Outcome
-from orderwright.application.intake.input_files import open_source
-from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.intake.submit_file import SubmitSettings, open_source, submit_lines
 from orderwright.application.intake.submit_report import MAX_REPORTED_REJECTIONS, SubmitReport, exit_code
 from orderwright.application.submission import NOT_UTF8, OrderSubmission
 from orderwright.domain.errors import StoreUnavailable
