@@ -1,4 +1,4 @@
-"""Commands that cancel an order, put an order on hold, release a hold or change an order's shipping address."""
+"""Commands that cancel an order, hold or release it, change its shipping address or add a comment to it."""
 
 from collections import Counter
 from dataclasses import dataclass, field, replace
@@ -19,7 +19,7 @@ from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to_release, is_valid_name
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.shipping.goods_checks import missed_by_counts, packing_notice, removal_times
@@ -308,6 +308,32 @@ def index_recipient(person: Sealed, address: Address, context: CommandContext) -
     """Add a new address's name to the search index. This precedes the append, so that a crash cannot omit the name."""
     if person.owner and not context.dry_run:
         _key_store(context).add_names({person.owner: [address.name]})
+
+
+@dataclass(frozen=True, kw_only=True)
+class AddComment(OrderCommand):
+    """Add a comment to an order in any state. The comment does not affect how the order is processed."""
+
+    operation = "comment"
+    records = (CommentAdded,)
+    explanations = ()
+
+    note: str
+
+    def validate(self) -> dict[str, object]:
+        note = parse_note(self.note).strip()
+        if not note:
+            raise CommandRefused("the comment is empty; enter its text", field="note")
+        return {"note": note}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        if context.key_store and context.decrypt(note) is None:
+            raise CommandRefused("the customer's personal data was erased, so this order cannot store comments")
+        return ((process_stream(view.order_id), (CommentAdded(by=context.actor, note=note, at=context.now),)),)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        return context.decrypt(earlier.find(CommentAdded)[0].note) == self.note
 
 
 def _key_store(context: CommandContext) -> KeyStore:

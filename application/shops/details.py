@@ -12,8 +12,7 @@ from msgspec import structs
 
 from orderwright.application.imports.addresses import shipping_address
 from orderwright.application.imports.order_conversion import ImportOptions
-from orderwright.application.orders.add_comment import AddComment
-from orderwright.application.orders.commands import ChangeAddress
+from orderwright.application.orders.commands import AddComment, ChangeAddress
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.conversion import describe_refusal, service_doubt, to_submission
 from orderwright.application.shops.draft import Draft

@@ -18,7 +18,7 @@ from orderwright.application.intake.imported_orders import (
     is_from_other_shop,
     times_conflict,
 )
-from orderwright.application.orders.add_comment import AddComment
+from orderwright.application.orders.commands import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops import conversion, restored_orders

@@ -18,8 +18,7 @@ from werkzeug import Request
 from orderwright.application.amounts import parse_decimal_or_minor_units
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Effect, EffectChanged
-from orderwright.application.orders.add_comment import AddComment
-from orderwright.application.orders.commands import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.orders.commands import AddComment, CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.application.orders.order_edits import edit_summaries, line_changes, second_payments
 from orderwright.application.orders.order_status import describe_outcome

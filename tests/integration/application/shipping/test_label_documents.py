@@ -6,7 +6,7 @@ from xml.etree import ElementTree as ET
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.orders.add_comment import AddComment
+from orderwright.application.orders.commands import AddComment
 from orderwright.application.ports.shipping_labels import EncryptedLabel
 from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.settings.startup_settings import load

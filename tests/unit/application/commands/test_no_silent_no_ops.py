@@ -19,7 +19,7 @@ from orderwright import CommandRefused, StepResult, application
 from orderwright import commands as c
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.stock_command import StockBatchCommand, StockCommand
-from orderwright.application.orders.add_comment import AddComment
+from orderwright.application.orders.commands import AddComment
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.shipping.packing import PackParcel, UnpackParcel
 from orderwright.domain import outside
