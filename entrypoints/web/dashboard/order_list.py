@@ -9,7 +9,7 @@ from typing import Any
 from werkzeug import Response
 
 from orderwright.application.engine.order_runner import view_of
-from orderwright.application.orders.order_search import MAX_MATCHES
+from orderwright.application.orders.order_list import MAX_MATCHES
 from orderwright.application.ports.store import NO_STREAM
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
 from orderwright.application.projections.order_summary import OrderSummary

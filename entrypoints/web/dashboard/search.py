@@ -6,7 +6,7 @@ matched an ID or a tracking number appears in a URL.
 
 from contextlib import suppress
 
-from orderwright.application.orders.order_search import MAX_TEXT_LENGTH
+from orderwright.application.orders.order_list import MAX_TEXT_LENGTH
 from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

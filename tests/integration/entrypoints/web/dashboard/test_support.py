@@ -56,7 +56,7 @@ def test_search_finds_order_numbers_and_pasted_tracking_numbers(shop, database, 
 
 
 def test_a_search_with_too_many_matches_says_so(shop, database, admin, monkeypatch):
-    monkeypatch.setattr("orderwright.application.orders.order_search.MAX_MATCHES", 2)
+    monkeypatch.setattr("orderwright.application.orders.order_list.MAX_MATCHES", 2)
     shop.place("A-1", "B-1", "C-1")
     catch_up(database)
     assert "Only the newest" in admin.follow(admin.post("/search", {"search": "1"}))
