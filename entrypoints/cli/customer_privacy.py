@@ -181,7 +181,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", operator: "Operator", *, dry_run:
 
 
 def _erase_older(cli: Cli, runtime: "Runtime", operator: "Operator", days: int, *, dry_run: bool, yes: bool) -> int:
-    from orderwright.application.privacy.retention import plan_retention
+    from orderwright.application.privacy.erasure import plan_retention
 
     eraser, before = runtime.customers.eraser(operator), runtime.customers.retention_cutoff(days)
     plan = plan_retention(eraser, before)
