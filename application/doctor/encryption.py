@@ -7,7 +7,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
-    from orderwright.application.privacy.email_links import EmailLinks
+    from orderwright.application.privacy.customer_keys import EmailLinks
     from orderwright.application.privacy.key_rotation import WrappedKeys
 
 DOCS = "docs/operations/personal-data.md"

@@ -20,6 +20,7 @@ from orderwright.application.ports.dead_letters import (
     FilterTerm,
     RejectedMessage,
 )
+from orderwright.application.privacy.customer_keys import CustomerMatch, EmailLinks, Keys
 from orderwright.application.privacy.customer_orders import OrderReader
 from orderwright.application.privacy.dead_letter_search import (
     BATCH_SIZE,
@@ -29,8 +30,6 @@ from orderwright.application.privacy.dead_letter_search import (
     parts_of,
     select,
 )
-from orderwright.application.privacy.email_links import EmailLinks
-from orderwright.application.privacy.encryption_key_lookup import CustomerMatch, Keys
 from orderwright.application.privacy.erasure_log import Erasure, ErasureLog, order_fingerprint
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

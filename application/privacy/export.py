@@ -7,9 +7,9 @@ from typing import Any
 
 from orderwright.application.ports.dead_letters import DeadLetterStore
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.privacy.customer_keys import CustomerMatch
 from orderwright.application.privacy.customer_orders import OrderReader
 from orderwright.application.privacy.dead_letter_search import MessageMatch, find_messages, parts_of
-from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
 from orderwright.application.queries.event_view import display_data
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import CommandRefused

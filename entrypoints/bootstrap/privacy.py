@@ -18,9 +18,8 @@ from orderwright.infrastructure.serialization import codec
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.privacy.customer_keys import CustomerFinder, EmailLinks
     from orderwright.application.privacy.customer_orders import OrderReader
-    from orderwright.application.privacy.email_links import EmailLinks
-    from orderwright.application.privacy.encryption_key_lookup import CustomerFinder
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.application.privacy.erasure_log import ErasureLog
     from orderwright.application.privacy.export import Export
@@ -39,7 +38,7 @@ class Customers:
 
     def finder(self) -> "CustomerFinder":
         """Create the lookup for customer keys."""
-        from orderwright.application.privacy.encryption_key_lookup import CustomerFinder
+        from orderwright.application.privacy.customer_keys import CustomerFinder
 
         storage = self._storage
         return CustomerFinder(keys=storage.person_keys(), key_store=storage.key_store(), orders=self._orders())
@@ -87,7 +86,7 @@ class Customers:
     def email_links(self, *, processes_stopped: bool = False, scan_events: bool = False) -> "EmailLinks":
         """Create the check for email links and keys that no order supports. `scan_events` bypasses the read model."""
         from orderwright.application.intake.accept import KEY_TTL_S
-        from orderwright.application.privacy.email_links import EmailLinks
+        from orderwright.application.privacy.customer_keys import EmailLinks
 
         return EmailLinks(
             keys=self._storage.person_keys(),

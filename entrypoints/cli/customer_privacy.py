@@ -21,7 +21,7 @@ from orderwright.entrypoints.cli.write_command_options import Yes
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters.action_types import Operator
-    from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
+    from orderwright.application.privacy.customer_keys import CustomerMatch
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.entrypoints.bootstrap import Runtime
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from pypdf import PdfReader, PdfWriter
 from typer.testing import CliRunner
 
-from orderwright.application.privacy.encryption_key_lookup import CustomerMatch
+from orderwright.application.privacy.customer_keys import CustomerMatch
 from orderwright.application.settings.startup_settings import load
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.domain.errors import CommandRefused
