@@ -1,19 +1,221 @@
-"""The `Projection` base class and the `@handles` decorator, which built-in and custom projections both use."""
+"""The classes with which built-in and custom projections are written.
+
+A `Projection` declares each of its tables as a `Table`, and marks its event handlers with `@handles`. The handlers
+change rows through a `Batch`, which validates the values, buffers them and writes them to the database in bulk.
+"""
 
 import inspect
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, ClassVar, TypeVar
+import re
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+from decimal import Decimal
+from typing import Any, ClassVar, Literal, Protocol, TypeVar
+
+from msgspec import json
 
 from orderwright.application.feed.envelope import Envelope, public_envelope
 from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.table import Table, validate_name
-from orderwright.application.projections.write_batch import Batch, RowStore, SqlRowStore, TableBuffer
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.streams import ORDER_CATEGORIES
 
-Handler = TypeVar("Handler", bound=Callable[[Any, Any, Batch], None])
+Row = dict[str, Any]
+Key = tuple[Any, ...]
+
+_ACCEPTS: Mapping[str, Callable[[Any], bool]] = {
+    "text": lambda value: isinstance(value, str),
+    "bigint": lambda value: type(value) is int and -(2**63) <= value < 2**63,
+    "integer": lambda value: type(value) is int and -(2**31) <= value < 2**31,
+    "numeric": lambda value: type(value) in {int, Decimal},
+    "double precision": lambda value: type(value) in {int, float},
+    "boolean": lambda value: type(value) is bool,
+    "date": lambda value: type(value) is date,
+    "timestamptz": lambda value: isinstance(value, datetime) and value.tzinfo is not None,
+    "text[]": lambda value: isinstance(value, list | tuple) and all(isinstance(item, str) for item in value),
+    "jsonb": lambda _value: True,
+}
+_AS_STORED: Mapping[str, Callable[[Any], Any]] = {
+    "text": str,
+    "numeric": Decimal,
+    "double precision": float,
+    "timestamptz": lambda value: value.astimezone(UTC),
+    "text[]": lambda value: list(map(str, value)),
+    "jsonb": lambda value: json.decode(json.encode(value)),
+}
+
+_Operation = Literal["upsert", "update", "increment", "delete"]
+
+Handler = TypeVar("Handler", bound=Callable[[Any, Any, "Batch"], None])
 _MAX_VERSION = 2**31 - 1
+
+
+@dataclass(frozen=True, eq=False)
+class Table:
+    """A table of a projection. Assign it to a class attribute of the `Projection`."""
+
+    name: str
+    """The name that readers query. It stays the same across versions."""
+    columns: Mapping[str, str]
+    """Column names and types: `text`, `bigint`, `integer`, `numeric`, `double precision`, `boolean`, `date`,
+    `timestamptz`, `text[]` or `jsonb`."""
+    key: Sequence[str]
+    """The columns of the primary key. All other columns can be NULL."""
+    indexes: Sequence[Sequence[str]] = ()
+    """The columns of each additional index."""
+
+    def __post_init__(self) -> None:
+        validate_name("table", self.name)
+        for column, kind in self.columns.items():
+            validate_name("column", column)
+            if kind not in _ACCEPTS:
+                raise Misconfigured(f"{self.name}.{column}: unknown type {kind!r}; use one of {', '.join(_ACCEPTS)}")
+        for names in (self.key, *self.indexes):
+            if isinstance(names, str) or not names or len(self.columns.keys() & names) != len(names):
+                raise Misconfigured(f"{self.name}: a key or index must be a list of the table's columns, not {names!r}")
+        if any(self.columns[column] in {"jsonb", "text[]"} for column in self.key):
+            raise Misconfigured(f"{self.name}: a key column cannot be jsonb or text[]; use a scalar type")
+
+
+def validate_name(kind: str, name: object) -> None:
+    """Raise `Misconfigured` unless the name is an SQL identifier with room for a prefix and suffix."""
+    if not isinstance(name, str) or not re.fullmatch(r"[a-z][a-z0-9_]{0,44}", name):
+        raise Misconfigured(
+            f"invalid {kind} name {name!r}: use 1 to 45 lowercase letters, digits or underscores, "
+            "starting with a letter"
+        )
+
+
+def validate_values(table: Table, values: Row) -> Row:
+    """Return the values as PostgreSQL would return them. Raise `TypeError` if one does not fit its column."""
+    result = dict(values)
+    for column, value in values.items():
+        kind = table.columns.get(column)
+        if kind is None:
+            raise TypeError(f"{table.name} has no column {column!r}; it has {', '.join(table.columns)}")
+        if value is not None:
+            if not _ACCEPTS[kind](value):
+                raise TypeError(f"{table.name}.{column} is {kind} and cannot store {value!r:.80}")
+            if convert := _AS_STORED.get(kind):
+                result[column] = convert(value)
+    return result
+
+
+class RowStore(Protocol):
+    """Bulk access to tables. Rows are sequences in column order."""
+
+    def read(self, table: Table, keys: Collection[Key]) -> Iterable[Sequence[Any]]: ...
+    def upsert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None: ...
+    def delete(self, table: Table, keys: Collection[Key]) -> None: ...
+
+
+class SqlRowStore(RowStore, Protocol):
+    """A row store inside the transaction that advances the checkpoint."""
+
+    def insert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None: ...
+    def execute(
+        self, statement: bytes, arguments: Mapping[str, Any], *, binary: bool = False, prepare: bool | None = None
+    ) -> Iterable[tuple[Any, ...]]: ...
+
+
+class Batch:
+    """Reads and writes a projection's tables for an event handler. Changes commit together with the checkpoint.
+
+    Pass the table first, then column values as keyword arguments, including the primary key. An unknown column or a
+    value of the wrong type raises `TypeError`.
+    """
+
+    def __init__(self, buffers: Mapping[Table, "TableBuffer"]) -> None:
+        self._buffers = buffers
+
+    def upsert(self, table: Table, /, **values: object) -> None:
+        """Set the given columns, creating the row if it is missing."""
+        self._buffer(table).record("upsert", values)
+
+    def update(self, table: Table, /, **values: object) -> None:
+        """Set the given columns if the row exists."""
+        self._buffer(table).record("update", values)
+
+    def increment(self, table: Table, /, **values: object) -> None:
+        """Add to the given columns, creating the row if it is missing. NULL counts as 0."""
+        self._buffer(table).record("increment", values)
+
+    def delete(self, table: Table, /, **key: object) -> None:
+        """Delete the row if it exists."""
+        self._buffer(table).record("delete", key)
+
+    def get(self, table: Table, /, **key: object) -> dict[str, Any] | None:
+        """Return a copy of the row with all changes so far, or None. This method may query the database."""
+        return self._buffer(table).get(key)
+
+    def _buffer(self, table: Table) -> "TableBuffer":
+        if table not in self._buffers:
+            raise TypeError(f"{table!r:.60} is not a Table attribute of this projection")
+        return self._buffers[table]
+
+
+class TableBuffer:
+    """The unsaved changes to one table. Existing rows are read as late as possible, so that one query gets many."""
+
+    def __init__(self, table: Table, store: RowStore) -> None:
+        self._table = table
+        self._store = store
+        self._pending: list[tuple[_Operation, Key, Row]] = []
+        self._rows: dict[Key, Row | None] = {}
+        self._changed: set[Key] = set()
+
+    def record(self, operation: _Operation, values: Row) -> None:
+        self._pending.append((operation, *self._split(values, key_only=operation == "delete")))
+
+    def get(self, values: Row) -> Row | None:
+        key, _ = self._split(values, key_only=True)
+        self._apply_pending(key)
+        return deepcopy(self._rows[key])
+
+    def save(self) -> None:
+        self._apply_pending()
+        if deleted := [key for key in self._changed if self._rows[key] is None]:
+            self._store.delete(self._table, deleted)
+        # Validate again, because a sum can overflow.
+        if rows := [validate_values(self._table, row) for key in self._changed if (row := self._rows[key])]:
+            self._store.upsert(self._table, [tuple(row.values()) for row in rows])
+
+    def _split(self, values: Row, *, key_only: bool) -> tuple[Key, Row]:
+        table = self._table
+        rest = validate_values(table, values)
+        key = tuple([rest.pop(column, None) for column in table.key])
+        if None in key:
+            raise TypeError(f"{table.name}: the key column {table.key[key.index(None)]!r} needs a value")
+        if key_only and rest:
+            raise TypeError(f"{table.name}: pass only the key columns, not {', '.join(rest)}")
+        return key, rest
+
+    def _apply_pending(self, *also_load: Key) -> None:
+        table, rows = self._table, self._rows
+        self._load([*also_load, *(key for _, key, _ in self._pending)])
+        for operation, key, values in self._pending:
+            row = rows[key]
+            if row is None:
+                if operation in {"update", "delete"}:
+                    continue
+                row = rows[key] = dict.fromkeys(table.columns) | dict(zip(table.key, key, strict=True))
+            self._changed.add(key)
+            if operation == "delete":
+                rows[key] = None
+            elif operation == "increment":
+                for column, amount in values.items():
+                    row[column] = (row[column] or 0) + amount
+            else:
+                row.update(values)
+        self._pending.clear()
+
+    def _load(self, keys: Iterable[Key]) -> None:
+        if missing := {key for key in keys if key not in self._rows}:
+            self._rows.update(dict.fromkeys(missing))
+            for values in self._store.read(self._table, missing):
+                row = dict(zip(self._table.columns, values, strict=True))
+                self._rows[tuple(row[column] for column in self._table.key)] = row
 
 
 class Projection:

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from orderwright.application.intake.accept import AlreadyKnown as AlreadyKnown
     from orderwright.application.intake.accept import Outcome as Outcome
     from orderwright.application.intake.accept import Refused as Refused
+    from orderwright.application.projections.projection import Batch as Batch
     from orderwright.application.projections.projection import Projection as Projection
+    from orderwright.application.projections.projection import Table as Table
     from orderwright.application.projections.projection import handles as handles
-    from orderwright.application.projections.table import Table as Table
-    from orderwright.application.projections.write_batch import Batch as Batch
     from orderwright.application.submission import FieldError as FieldError
     from orderwright.application.submission import Refusal as Refusal
     from orderwright.application.submission.input_types import OrderInput as OrderInput
@@ -53,9 +53,7 @@ _EXPORTS_BY_MODULE = {
     "application.business_rules": ("RuleOrder",),
     "application.custom_steps.definition": ("CustomStep", "StepResult"),
     "application.custom_steps.step_order": ("StepLine", "StepOrder"),
-    "application.projections.write_batch": ("Batch",),
-    "application.projections.projection": ("Projection", "handles"),
-    "application.projections.table": ("Table",),
+    "application.projections.projection": ("Batch", "Projection", "Table", "handles"),
     "application.submission": ("FieldError", "Refusal"),
     "application.submission.input_types": ("OrderInput",),
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),

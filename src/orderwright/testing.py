@@ -14,8 +14,7 @@ from msgspec import Struct
 from msgspec.structs import fields
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.projections.projection import Projection, instantiate, run_handlers
-from orderwright.application.projections.table import Key, Table
+from orderwright.application.projections.projection import Key, Projection, Table, instantiate, run_handlers
 from orderwright.domain.event import Event
 from orderwright.domain.values import Money
 from orderwright.entrypoints.testing.pipeline import Pipeline

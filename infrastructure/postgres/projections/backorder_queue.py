@@ -10,9 +10,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.application.projections.projection import SqlRowStore, Table
 from orderwright.application.projections.stock_levels import BackorderKey, backorder_key_of
-from orderwright.application.projections.table import Table
-from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.backorder_queue import BEFORE_ALL
 from orderwright.domain.stock import StockBackordered
 from orderwright.infrastructure.postgres.queries import load

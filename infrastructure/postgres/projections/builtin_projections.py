@@ -12,11 +12,9 @@ from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.projection import Projection
+from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.application.projections.query_interface import DeliveryRow
 from orderwright.application.projections.stock_levels import StockLevel, StockRows
-from orderwright.application.projections.table import Table
-from orderwright.application.projections.write_batch import SqlRowStore
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent

@@ -9,9 +9,7 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
 from orderwright.application.projections.order_problems import ROUTINE_BY_CONTENT, dated_items, is_routine
-from orderwright.application.projections.projection import Projection
-from orderwright.application.projections.table import Table
-from orderwright.application.projections.write_batch import SqlRowStore
+from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec

@@ -9,9 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from orderwright.application.projections.envelope import EventEnvelope
-from orderwright.application.projections.projection import Projection
-from orderwright.application.projections.table import Table
-from orderwright.application.projections.write_batch import SqlRowStore
+from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced
 from orderwright.domain.process import StepFailed

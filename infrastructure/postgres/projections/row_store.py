@@ -11,7 +11,7 @@ from typing import Any
 import orjson
 from psycopg.sql import SQL, Composed, Identifier
 
-from orderwright.application.projections.table import Key, Table
+from orderwright.application.projections.projection import Key, Table
 from orderwright.infrastructure.postgres.database import Connection
 
 _COPY = "COPY {table} ({columns}) FROM STDIN (FORMAT binary)"
