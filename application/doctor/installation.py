@@ -10,7 +10,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports import health_queries
 from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.ports.messaging import DEAD_QUEUE
-from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
+from orderwright.application.projections.catalog import NO_PROJECTOR, RESTART_ADVICE, unassigned
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import StoreUnavailable
 

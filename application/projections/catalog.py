@@ -1,11 +1,20 @@
-"""Load the custom projections, and decide which projections an operator's command may change."""
+"""Manage the set of projections that are in use.
+
+This module loads the custom projections, finds those that no running process is keeping up to date, and decides which
+projections an operator's command may change.
+"""
 
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 
+from orderwright.application.ports.leases import LeaseRow
 from orderwright.application.projections.projection import Projection, instantiate
+from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.application.user_code import import_object
-from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError
+
+NO_PROJECTOR = "no projector holds its lease"
+RESTART_ADVICE = "start or restart the projector, which loads custom projections only at startup"
 
 
 def load_custom(paths: Iterable[str], built_in: Iterable[Projection], retired: Iterable[str]) -> list[Projection]:
@@ -36,6 +45,18 @@ def require_tables(name: str, retired: Collection[str]) -> None:
             f"this command does not apply to {name}: that read model has no tables, because its data comes "
             "directly from the events"
         )
+
+
+def unassigned(statuses: Iterable[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> list[str]:
+    """Return the names of custom projections without a lease owner, or none if the leases cannot be read."""
+    custom = [status.name for status in statuses if not status.built_in]
+    if not custom:
+        return []
+    try:
+        held = {lease.name for lease in leases() if lease.held}
+    except OrderwrightError:  # status must stay available during an etcd outage
+        return []
+    return [name for name in custom if f"projector:{name}" not in held]
 
 
 def _load(path: str) -> Projection:

@@ -31,7 +31,7 @@ def status(cli: Cli, names: Names = None) -> None:
     to `wanted`. It is `stopped` if an event cannot be applied or the code has the wrong version (see `reason`); the
     other partitions continue.
     """
-    from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
+    from orderwright.application.projections.catalog import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()

@@ -118,7 +118,7 @@ def run_replay(
 
 def warn_if_unassigned(cli: Cli, runtime: "Runtime", names: list[str] | None) -> None:
     """Warn about each named custom projection that no projector updates."""
-    from orderwright.application.projections.inactive_projections import NO_PROJECTOR, RESTART_ADVICE, unassigned
+    from orderwright.application.projections.catalog import NO_PROJECTOR, RESTART_ADVICE, unassigned
 
     projections = runtime.maintenance.projections()
     lines = projections.status(names, configured=projections.configured_names())
