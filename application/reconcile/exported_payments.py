@@ -12,7 +12,7 @@ from typing import Any
 
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader
-from orderwright.application.reconcile.recent_payments import CLOCK_SKEW
+from orderwright.application.reconcile.payments import CLOCK_SKEW
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream

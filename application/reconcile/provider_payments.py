@@ -10,8 +10,7 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.feed.reader import PAGE, LogReader, Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, RecordedEvent
-from orderwright.application.reconcile.payments import GRACE_PERIOD
-from orderwright.application.reconcile.recent_payments import read_payments
+from orderwright.application.reconcile.payments import GRACE_PERIOD, read_payments
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import DECIDER, Authorized, Payment

@@ -15,7 +15,7 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import QueryStore, RecordedEvent, StockStore
-from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ
+from orderwright.application.reconcile.payments import ORDERS_PER_READ
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler

@@ -18,9 +18,8 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reconcile.exported_payments import ExportReconciler
-from orderwright.application.reconcile.payments import PaymentReconciler
+from orderwright.application.reconcile.payments import ORDERS_PER_READ, PaymentReconciler, ReadLedger, RecentOperations
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
-from orderwright.application.reconcile.recent_payments import ORDERS_PER_READ, ReadLedger, RecentOperations
 from orderwright.application.reconcile.recent_stock import RecentStockReconciler
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain import stock as stocks

@@ -9,8 +9,7 @@ import pytest
 from msgspec import structs
 
 from orderwright.application.engine.stock_cache import StockCache
-from orderwright.application.reconcile.payments import PaymentReconciler
-from orderwright.application.reconcile.recent_payments import RecentOperations
+from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
 from orderwright.application.reconcile.recent_stock import RecentStockReconciler
 from orderwright.application.reconcile.reconciliation import ReconciliationQuery
 from orderwright.application.reconcile.stock import reconcile_stock
