@@ -14,7 +14,7 @@ from benchmarks.preloaded_database import add_past_and_today
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.feed.reader import LogReader
 from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
-from orderwright.application.reconcile.recent_stock import RecentStockReconciler
+from orderwright.application.reconcile.stock import RecentStockReconciler
 from orderwright.domain.reconciliation.ledgers import COMPLETED, LedgerEntry
 from orderwright.infrastructure.postgres.store import PostgresStore
 

@@ -20,8 +20,7 @@ from orderwright.application.queries.point_in_time import HistoryStore, read_his
 from orderwright.application.reconcile.exported_payments import ExportReconciler
 from orderwright.application.reconcile.payments import ORDERS_PER_READ, PaymentReconciler, ReadLedger, RecentOperations
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
-from orderwright.application.reconcile.recent_stock import RecentStockReconciler
-from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.domain import stock as stocks
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment

@@ -10,9 +10,8 @@ from msgspec import structs
 
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
-from orderwright.application.reconcile.recent_stock import RecentStockReconciler
 from orderwright.application.reconcile.reconciliation import ReconciliationQuery
-from orderwright.application.reconcile.stock import reconcile_stock
+from orderwright.application.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.restore import Restore
