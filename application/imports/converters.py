@@ -7,11 +7,11 @@ import orjson
 
 from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.imports.json_file import unwrap_orders
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.mapping import builtin_mapping
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_from_rows import Layout, TableOrder, unescape
 from orderwright.application.imports.shopify_graphql import shopify_order
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.submission.parse import encode_order, parse_order
 from orderwright.application.submission.validation_errors import unreadable

@@ -14,10 +14,9 @@ import orjson
 from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, as_utf8
 from orderwright.application.imports import shopify_graphql
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import ExportedOrder, ImportOptions, ShopOrder, convert
 from orderwright.application.imports.order_file import MAX_ORDER_BYTES, OrderFile, RecordGroups
-from orderwright.application.imports.value_parsers import parse_date
+from orderwright.application.imports.value_parsers import JsonObject, parse_date
 from orderwright.application.imports.woocommerce import WooCommerceOrder
 from orderwright.application.intake.submit_report import RejectedLine
 from orderwright.domain.errors import CommandRefused

@@ -3,7 +3,6 @@
 from functools import cached_property
 
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import (
     REMOVED_LINE_STATUSES,
     Details,
@@ -11,7 +10,7 @@ from orderwright.application.imports.order_conversion import (
     SkipReason,
     is_tip,
 )
-from orderwright.application.imports.value_parsers import parse_currency
+from orderwright.application.imports.value_parsers import JsonObject, parse_currency
 from orderwright.domain.errors import CommandRefused
 
 _FINANCIAL_STATUSES = {

@@ -7,9 +7,9 @@ from functools import cached_property
 from typing import Any
 
 from orderwright.application.imports.amount_inference import ExportedAmounts
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason
 from orderwright.application.imports.shopify import ShopifyOrder
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.domain.errors import CommandRefused
 
 ORDER_GID = "gid://shopify/Order/"

@@ -5,9 +5,8 @@ from collections.abc import Collection
 from html import unescape
 
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import Details, ExportedOrder, SkipReason, as_label
-from orderwright.application.imports.value_parsers import parse_currency
+from orderwright.application.imports.value_parsers import JsonObject, parse_currency
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 

@@ -8,10 +8,9 @@ from typing import Annotated, Any, Generic, NamedTuple, TypeVar
 from msgspec import Meta
 
 from orderwright.application.amounts import parse_spreadsheet_amount
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import Details
 from orderwright.application.imports.shopify_graphql import GraphqlOrder, numeric_id
-from orderwright.application.imports.value_parsers import parse_currency
+from orderwright.application.imports.value_parsers import JsonObject, parse_currency
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment
 from orderwright.domain.errors import CommandRefused

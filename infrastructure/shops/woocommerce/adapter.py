@@ -8,7 +8,7 @@ from functools import partial
 from typing import cast
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import PICKUP_METHODS, plain_text
 from orderwright.application.shops.api import ChangePage, OrderSnapshot, ParcelReport, Product, StockResult
 from orderwright.domain.errors import CommandRefused, Incident, OutcomeUnknown, Poison, Transient

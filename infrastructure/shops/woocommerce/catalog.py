@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Literal, NamedTuple
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import Product, StockResult
 from orderwright.domain.countries import COUNTRIES

@@ -5,7 +5,7 @@ from collections import Counter
 from html import escape
 from urllib.parse import quote, unquote
 
-from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.imports.woocommerce import plain_text
 from orderwright.application.shops.api import ParcelReport, Shipment
 

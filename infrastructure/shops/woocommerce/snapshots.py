@@ -8,9 +8,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 from orderwright.application.imports.amount_inference import ExportedAmounts
-from orderwright.application.imports.json_object import JsonObject
 from orderwright.application.imports.order_conversion import SkipReason
-from orderwright.application.imports.value_parsers import parse_currency, parse_quantity
+from orderwright.application.imports.value_parsers import JsonObject, parse_currency, parse_quantity
 from orderwright.application.imports.woocommerce import STATUSES, WooCommerceOrder
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import CounterMovement, OrderSnapshot, Shipment

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from pydantic import SecretStr
 
 from orderwright.application.files.secret_files import FileText
-from orderwright.application.imports.json_object import JsonObject
+from orderwright.application.imports.value_parsers import JsonObject
 from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import ParcelReport
 from orderwright.application.webhook_signatures import InvalidSignature
