@@ -53,7 +53,7 @@ class Importer:
     ) -> SubmitReport:
         """Submit the file in this process, within the rate limit."""
         tally, rate, next_at = Tally(), self.settings.rate, 0.0
-        for records in self.file.batches(min(self.settings.batch, max(1, int(rate or self.settings.batch)))):
+        for records in self.file.batches(self.settings.batch_size):
             if tally.stopped or stop.wait(max(0.0, next_at - time.monotonic())):
                 break
             started_at = time.monotonic()

@@ -110,7 +110,7 @@ class NativeFile(OrderFile):
     def batches(self, size: int) -> Iterator[list[NumberedLine]]:
         """Yield batches as a real submission reads them. Raises `EndlessLineError` or `UnreadableTextError`."""
         with self._path.open("rb") as file:
-            yield from map(list, batches_of(file, SubmitSettings(batch=size, encoding=self._encoding)))
+            yield from batches_of(file, SubmitSettings(batch=size, encoding=self._encoding))
 
     def convert(self, record: bytes) -> ShopOrder:
         order = parse_order(record)

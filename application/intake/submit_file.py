@@ -14,7 +14,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from io import FileIO
 from queue import Empty, Full, Queue
-from typing import Generic, Protocol, TypeVar, cast
+from typing import Generic, NamedTuple, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
@@ -60,14 +60,32 @@ class SubmitSettings:
     retry_timeout_s: float = 30.0
     encoding: str | None = None
 
+    @property
+    def batch_size(self) -> int:
+        """The number of orders in a batch: `batch`, but no more than the rate limit allows in one second."""
+        return min(self.batch, max(1, int(self.rate))) if self.rate else self.batch
 
-@dataclass(frozen=True, slots=True)
-class _Parsed:
-    """The valid orders and rejected lines of one batch."""
 
-    orders: list[tuple[int, OrderSubmission]]
-    refused: list[RejectedLine]
-    size: int
+class UnreadableSourceError(OrderwrightError):
+    """The input cannot be opened for reading."""
+
+
+def open_source(name: str) -> FileIO:
+    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure.
+
+    The file is unbuffered. A thread that waits in a buffered read holds a lock that prevents the program from exiting.
+    """
+    label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
+    try:
+        file = FileIO(os.dup(0)) if name == "-" else FileIO(name)
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "invalid file name"
+        raise UnreadableSourceError(f"{label} cannot be read: {reason}") from error
+    if stat.S_ISDIR(os.fstat(file.fileno()).st_mode):
+        file.close()
+        raise UnreadableSourceError(f"{label} is a directory; specify a JSON Lines file")
+    os.set_blocking(file.fileno(), True)  # otherwise an empty pipe looks like end of file
+    return file
 
 
 def submit_lines(
@@ -80,12 +98,15 @@ def submit_lines(
     stop: threading.Event | None = None,
 ) -> SubmitReport:
     """Submit every line. If `stop` is set or on Ctrl-C, return early with a report of the progress so far."""
+    settings = settings or SubmitSettings()
+    stop = stop or threading.Event()
     tally = Tally(rejects=rejects)
-    submitter = _Submitter(intake, settings or SubmitSettings(), tally, stop or threading.Event())
+    submitter = _Submitter(intake, settings, tally, stop)
     try:
-        with closing(Prefetcher(map(_parse_batch, _batches(source, submitter.encoding, submitter.batch)))) as batches:
-            for parsed in batches:
-                if submitter.is_stopped():
+        with closing(Prefetcher(map(_parse_batch, batches_of(source, settings)))) as parsed_batches:
+            for parsed in parsed_batches:
+                tally.interrupted = stop.is_set()
+                if tally.interrupted or tally.unreachable:
                     break
                 if parsed is not None:
                     submitter.submit(parsed)
@@ -98,9 +119,15 @@ def submit_lines(
     return tally.report()
 
 
-def batches_of(source: Source, settings: SubmitSettings) -> Iterator[Sequence[NumberedLine]]:
-    """Split the source into batches for `submit_batch`."""
-    return _batches(source, settings.encoding, settings.batch)
+def batches_of(source: Source | Iterable[bytes], settings: SubmitSettings) -> Iterator[list[NumberedLine]]:
+    """Yield batches of at most `batch_size` lines, without waiting for a slow source to fill a batch."""
+    read = getattr(source, "read", None)
+    if read is None:
+        yield from number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=settings.batch_size)
+        return
+    chunks = iter(lambda: read(CHUNK) or b"", b"")
+    for lines in read_documents(as_utf8(chunks, settings.encoding), limit=MAX_BYTES):
+        yield from batches(lines, settings.batch_size)
 
 
 def submit_batch(
@@ -132,6 +159,23 @@ def store_with_retries(
             return outcomes
 
 
+def number_lines(lines: Iterable[bytes], *, limit: int, batch_size: int) -> Iterator[list[NumberedLine]]:
+    """Number the lines and return them in batches, dropping the content of lines over `limit` bytes."""
+    numbered = (
+        NumberedLine(number, raw if len(raw) <= limit + 1 else None) for number, raw in enumerate(lines, start=1)
+    )
+    return batches(numbered, batch_size)
+
+
+@dataclass(frozen=True, slots=True)
+class _Parsed:
+    """The valid orders and rejected lines of one batch."""
+
+    orders: list[tuple[int, OrderSubmission]]
+    refused: list[RejectedLine]
+    size: int
+
+
 class _Submitter:
     """Submit parsed batches with rate limiting and retries, and count the outcomes."""
 
@@ -141,13 +185,6 @@ class _Submitter:
         self._tally = tally
         self._stop = stop
         self._next_at = time.monotonic()
-        self.encoding = settings.encoding
-        self.batch = min(settings.batch, max(1, int(settings.rate))) if settings.rate else settings.batch
-
-    def is_stopped(self) -> bool:
-        """Return whether the submission was interrupted or the intake is unavailable."""
-        self._tally.interrupted = self._stop.is_set()
-        return self._tally.interrupted or self._tally.unreachable
 
     def submit(self, parsed: _Parsed) -> None:
         tally = self._tally
@@ -155,24 +192,22 @@ class _Submitter:
         tally.bytes_read += parsed.size
         for refused in parsed.refused:
             tally.reject(refused)
-        if parsed.orders:
-            self._throttle(len(parsed.orders))
-            orders = [order for _, order in parsed.orders]
-            outcomes = store_with_retries(
-                lambda: self._intake.accept(orders), len(orders), self._settings, tally, self._stop
-            )
-            self._count(parsed.orders, outcomes)
-
-    def _count(self, orders: Sequence[tuple[int, OrderSubmission]], outcomes: Sequence[Outcome]) -> None:
-        for (number, _), outcome in zip(orders, outcomes, strict=False):
+        if not parsed.orders:
+            return
+        orders = [order for _, order in parsed.orders]
+        self._throttle(len(orders))
+        outcomes = store_with_retries(
+            lambda: self._intake.accept(orders), len(orders), self._settings, tally, self._stop
+        )
+        for (number, _), outcome in zip(parsed.orders, outcomes, strict=False):
             match outcome:
                 case Accepted():
-                    self._tally.accepted += 1
+                    tally.accepted += 1
                 case AlreadyKnown():
-                    self._tally.already_known += 1
+                    tally.already_known += 1
                 case _:
                     refused = RejectedLine(line=number, order_id=outcome.order_id, errors=outcome.errors)
-                    self._tally.reject(refused, is_known=outcome.is_known)
+                    tally.reject(refused, is_known=outcome.is_known)
 
     def _throttle(self, orders: int) -> None:
         if self._settings.rate is None:
@@ -180,18 +215,6 @@ class _Submitter:
         now = time.monotonic()
         self._stop.wait(max(0.0, self._next_at - now))
         self._next_at = max(self._next_at, now) + orders / self._settings.rate
-
-
-def _batches(source: Source | Iterable[bytes], encoding: str | None, size: int) -> Iterator[Sequence[NumberedLine]]:
-    """Yield batches of at most `size` lines, without waiting for a slow source to fill a batch."""
-    read = getattr(source, "read", None)
-    if read is None:
-        yield from number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=size)
-        return
-    chunks = iter(lambda: read(CHUNK) or b"", b"")
-    for lines in read_documents(as_utf8(chunks, encoding), limit=MAX_BYTES):
-        for start in range(0, len(lines), size):
-            yield lines[start : start + size]
 
 
 def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
@@ -207,11 +230,10 @@ def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
     return parsed
 
 
-class _End:
+class _End(NamedTuple):
     """End-of-input marker, with the producer's exception if it failed."""
 
-    def __init__(self, error: BaseException | None) -> None:
-        self.error = error
+    error: BaseException | None
 
 
 class Prefetcher(Generic[T]):
@@ -260,33 +282,3 @@ class Prefetcher(Generic[T]):
                 self._queue.put(item, timeout=POLL_INTERVAL_S)
                 return True
         return False
-
-
-class UnreadableSourceError(OrderwrightError):
-    """The input cannot be opened for reading."""
-
-
-def open_source(name: str) -> FileIO:
-    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure.
-
-    The file is unbuffered. A thread that waits in a buffered read holds a lock that prevents the program from exiting.
-    """
-    label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
-    try:
-        file = FileIO(os.dup(0)) if name == "-" else FileIO(name)
-    except (OSError, ValueError) as error:
-        reason = error.strerror if isinstance(error, OSError) else "invalid file name"
-        raise UnreadableSourceError(f"{label} cannot be read: {reason}") from error
-    if stat.S_ISDIR(os.fstat(file.fileno()).st_mode):
-        file.close()
-        raise UnreadableSourceError(f"{label} is a directory; specify a JSON Lines file")
-    os.set_blocking(file.fileno(), True)  # otherwise an empty pipe looks like end of file
-    return file
-
-
-def number_lines(lines: Iterable[bytes], *, limit: int, batch_size: int) -> Iterator[list[NumberedLine]]:
-    """Number the lines and return them in batches, dropping the content of lines over `limit` bytes."""
-    numbered = (
-        NumberedLine(number, raw if len(raw) <= limit + 1 else None) for number, raw in enumerate(lines, start=1)
-    )
-    return batches(numbered, batch_size)
