@@ -43,12 +43,9 @@ class JsonFile(OrderFile):
             chunks = as_utf8(iter(lambda: file.read(CHUNK), b""), encoding)
             batches = read_documents(chunks, limit=MAX_ORDER_BYTES, key=b"\0")  # no key marks only top-level objects
             groups.load(record for batch in batches for document in batch for record in _keyed(document))
-        first = next(self.records(), None)
+        first = next(iter(groups), None)
         if first and first.raw and shopify_graphql.is_graphql(order := _latest(first.raw)):
             shopify_graphql.require_fields(JsonObject(order))  # all orders come from the same query
-
-    def records(self) -> Iterator[NumberedLine]:
-        return iter(self._groups)
 
     def convert(self, record: bytes) -> ShopOrder:
         return convert(self._reader(JsonObject(_latest(record))), self._options)

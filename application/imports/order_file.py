@@ -7,7 +7,7 @@ rows in a temporary SQLite database, so memory use does not grow with the file.
 import sqlite3
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
-from itertools import chain, groupby
+from itertools import groupby
 from operator import itemgetter
 from pathlib import Path
 
@@ -61,14 +61,11 @@ class RecordGroups:
 
 
 class OrderFile(ABC):
-    """A reader for a file of orders. One process reads `records`. Forked processes may call the other methods."""
+    """A reader for a file of orders. One process reads `batches`. Forked processes may call the other methods."""
 
     description: str
     warnings: tuple[str, ...] = ()
-
-    @abstractmethod
-    def records(self) -> Iterator[NumberedLine]:
-        """Yield one record per order."""
+    _groups: RecordGroups  # one record per order; a reader without it overrides `batches`
 
     @abstractmethod
     def convert(self, record: bytes) -> ShopOrder:
@@ -85,7 +82,7 @@ class OrderFile(ABC):
     def batches(self, size: int) -> Iterator[list[NumberedLine]]:
         """Yield at most `size` records at a time, or fewer if they are large."""
         batch, length = [], 0
-        for record in self.records():
+        for record in self._groups:
             batch.append(record)
             length += len(record.raw or b"")
             if len(batch) == size or length > _MAX_BATCH_BYTES:
@@ -103,9 +100,6 @@ class NativeFile(OrderFile):
     def __init__(self, path: Path, encoding: str | None) -> None:
         self._path = path
         self._encoding = encoding
-
-    def records(self) -> Iterator[NumberedLine]:
-        return chain.from_iterable(self.batches(500))
 
     def batches(self, size: int) -> Iterator[list[NumberedLine]]:
         """Yield batches as a real submission reads them. Raises `EndlessLineError` or `UnreadableTextError`."""

@@ -9,7 +9,6 @@ import orjson
 
 from orderwright.application.files.csv_export import escape_formula
 from orderwright.application.files.csv_reader import Table
-from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import TextLines
 from orderwright.application.files.xlsx_reader import XlsxLines
 from orderwright.application.imports.draft_mapping import looks_like_rates
@@ -53,9 +52,6 @@ class TableFile(OrderFile):
                     "Orderwright, or they ship again"
                 ),
             )
-
-    def records(self) -> Iterator[NumberedLine]:
-        return iter(self._groups)
 
     def convert(self, record: bytes) -> ShopOrder:
         rows = orjson.loads(record)
