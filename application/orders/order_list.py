@@ -14,7 +14,6 @@ from orderwright.application.files.text_files import strip_invisible
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.health_queries import Stall
 from orderwright.application.projections import query_interface
-from orderwright.application.projections.query_interface import ReadModels
 from orderwright.domain.id_encoding import decode_id
 
 MAX_MATCHES = 200
@@ -34,16 +33,6 @@ class Matches(NamedTuple):
     order_ids: list[str]
     is_complete: bool
     term: str
-
-
-def search_orders(models: ReadModels, text: str) -> Matches:
-    """Return the newest matches. The search reads indexes of the events, so it does not lag."""
-    text = strip_invisible(normalize("NFKC", text[:MAX_TEXT_LENGTH])).strip()
-    number = re.fullmatch(r"#?\s*([0-9]+)\.?", text)
-    found = models.search(number[1] if number else None, _tracking_numbers(text), limit=MAX_MATCHES + 1)
-    order_ids = list(dict.fromkeys(order_id for order_id, _ in found[:MAX_MATCHES]))
-    term = number[1] if number else " ".join(sorted({tracking for _, tracking in found}))
-    return Matches(order_ids, len(found) <= MAX_MATCHES, term)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -96,8 +85,15 @@ class OrderListQuery:
             before = page[-1].summary.placed_position
 
     def search(self, text: str) -> Matches:
-        """Return the orders with this tracking number, or with this number in their ID."""
-        return search_orders(self.models.on_primary(), text)
+        """Return the newest matches. The search reads indexes of the events, so it does not lag."""
+        text = strip_invisible(normalize("NFKC", text[:MAX_TEXT_LENGTH])).strip()
+        number = re.fullmatch(r"#?\s*([0-9]+)\.?", text)
+        found = self.models.on_primary().search(
+            number[1] if number else None, _tracking_numbers(text), limit=MAX_MATCHES + 1
+        )
+        order_ids = list(dict.fromkeys(order_id for order_id, _ in found[:MAX_MATCHES]))
+        term = number[1] if number else " ".join(sorted({tracking for _, tracking in found}))
+        return Matches(order_ids, len(found) <= MAX_MATCHES, term)
 
     def customers_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that used this address, for `OrderFilter.customers`."""

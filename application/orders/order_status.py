@@ -3,9 +3,10 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from orderwright.application.breakers.model import State
+from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.queries.display_formatting import (
     counted,
@@ -24,9 +25,6 @@ from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.returns import ReturnStatus
-
-if TYPE_CHECKING:
-    from orderwright.application.breakers.operator_actions import BreakerView
 
 OVERDUE_AFTER = timedelta(minutes=1)
 """Healthy workers claim a due job well within this time."""
@@ -53,7 +51,7 @@ class BlockingReason:
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     order: OrderSummary,
     jobs: Sequence[JobRow],
-    breakers: Mapping[str, "BreakerView"],
+    breakers: Mapping[str, BreakerView],
     *,
     now: datetime,
     worker: str = "",
@@ -199,7 +197,7 @@ def _running(jobs: Sequence[JobRow], worker: str) -> BlockingReason | None:
 
 
 def _blocked_by_breaker(
-    jobs: Sequence[JobRow], breakers: Mapping[str, "BreakerView"], now: datetime
+    jobs: Sequence[JobRow], breakers: Mapping[str, BreakerView], now: datetime
 ) -> BlockingReason | None:
     """Report a job blocked by a circuit breaker, whether a worker has postponed it or it is still unclaimed."""
     for job in jobs:
