@@ -248,7 +248,6 @@ class SettleReturn(SettlingCommand):
     number: int
 
     def validate(self) -> dict[str, object]:
-        self._require_resolution()
         return {**super().validate(), "number": positive(self.number, "number")}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
@@ -285,6 +284,7 @@ class ReceiveReturn(SettlingCommand):
     operation = "return-receive"
     records = (returns.ReturnSettled, returns.ReturnReceived)
     adds_stock = True
+    _requires_resolution = False
 
     number: int
     restock: bool

@@ -51,7 +51,6 @@ class ResolveParcel(SettlingCommand):
     restock: bool = False
 
     def validate(self) -> dict[str, object]:
-        self._require_resolution()
         return {
             **super().validate(),
             "parcel": None if self.parcel is None else positive(self.parcel, "parcel"),
@@ -116,9 +115,6 @@ class ResolveParcel(SettlingCommand):
             and super().matches(earlier, context)
         )
 
-    def _number(self, view: OrderView) -> int:
-        return view.returns.next_number()
-
     def _parcel(self, view: OrderView) -> int:
         shipped = eligibility.shipped_parcels(view)
         candidates = [number for number in shipped if self.parcel in {None, number}]
@@ -167,10 +163,6 @@ class ResolveCancelledReplacement(SettlingCommand):
     operation = "replacement-resolve"
     records = (returns.ReturnSettled,)
 
-    def validate(self) -> dict[str, object]:
-        self._require_resolution()
-        return super().validate()
-
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         owed = eligibility.cancelled_replacement_units(view)
         if not owed:
@@ -189,6 +181,3 @@ class ResolveCancelledReplacement(SettlingCommand):
             at=context.now,
         )
         return self._then_settle(view, on_returns(view, returns.Open(opened=claim, available=owed)), context)
-
-    def _number(self, view: OrderView) -> int:
-        return view.returns.next_number()

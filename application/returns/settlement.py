@@ -1,8 +1,8 @@
 """The base class of the commands that complete a return by refunding or replacing the goods."""
 
-from abc import abstractmethod
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 import msgspec
 
@@ -29,6 +29,8 @@ _OPTIONS = {Resolution.REFUND: ("fee", "shipping"), Resolution.REPLACE: ("skus",
 class SettlingCommand(OrderCommand):
     """A command that settles a return if it has a `resolution`. `SettleReturn` documents the fields."""
 
+    _requires_resolution: ClassVar[bool] = True
+
     resolution: Resolution | None = None
     fee: int = 0
     shipping: bool = False
@@ -39,6 +41,8 @@ class SettlingCommand(OrderCommand):
     note: str = ""
 
     def validate(self) -> dict[str, object]:
+        if self.resolution is None and self._requires_resolution:
+            raise CommandRefused(f"must be one of {', '.join(Resolution)}", field="resolution")
         resolution = None if self.resolution is None else one_of(Resolution, self.resolution, "resolution")
         for required, names in _OPTIONS.items():
             for name in names:
@@ -88,13 +92,9 @@ class SettlingCommand(OrderCommand):
             return False
         return self._has_terms_of(settled, earlier.after, context)
 
-    @abstractmethod
     def _number(self, view: OrderView, /) -> int:
-        """Return the number of the return to settle, given the order before the command."""
-
-    def _require_resolution(self) -> None:
-        if self.resolution is None:
-            raise CommandRefused(f"must be one of {', '.join(Resolution)}", field="resolution")
+        """Return the number of the return to settle, given the order before the command. A claim opens a new one."""
+        return view.returns.next_number()
 
     def _then_settle(self, before: OrderView, changes: Changes, context: CommandContext) -> Changes:
         """Return `changes` followed by the events of the settlement, if one was requested."""
