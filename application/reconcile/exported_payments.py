@@ -5,17 +5,15 @@ covers a limited period. A payment that the pipeline recorded outside that perio
 export.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
 
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader
-from orderwright.application.reconcile.payments import CLOCK_SKEW
+from orderwright.application.reconcile.payments import CLOCK_SKEW, payment_histories
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
-from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import exported_payments
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment, RecordedAuthorization
 from orderwright.domain.reconciliation.ledgers import Difference
@@ -49,9 +47,8 @@ class ExportReconciler:
         unmatched = [payment for payment in payments if payment.has_money()]
         start = log.position_before(oldest - CLOCK_SKEW) if self.skip_older_events else 0
         for reader, after in ((log, start), (LogReader(self.store, self.on_progress, up_to=start), 0)):
-            for keys in self._authorization_keys(reader, after):
-                for authorization in self._load_authorizations(keys):
-                    yield from self._compare_payment(authorization, by_reference, oldest, newest)
+            for authorization in self._authorizations(reader, after):
+                yield from self._compare_payment(authorization, by_reference, oldest, newest)
             unmatched = [payment for payment in unmatched if payment not in self._matched]
             if not unmatched:
                 break
@@ -85,20 +82,11 @@ class ExportReconciler:
         if difference := exported_payments.compare_payment(exported, authorization, newest=newest):
             yield difference
 
-    def _authorization_keys(self, log: LogReader, after: int) -> Iterator[Sequence[str]]:
-        """Yield the idempotency keys of recorded authorizations in pages."""
+    def _authorizations(self, log: LogReader, after: int) -> Iterator[RecordedAuthorization]:
+        """Yield the authorizations that were recorded after a position, reading their payments page by page."""
         for page in log.pages("payment", after=after):
-            yield [recorded.event.key for recorded in page if isinstance(recorded.event, Authorized)]
-
-    def _load_authorizations(self, keys: Sequence[str]) -> Iterator[RecordedAuthorization]:
-        streams = {payment_stream(order_of_key(key)): 0 for key in keys}
-        by_stream: dict[str, list[Any]] = {}
-        for recorded in self.store.read(streams) if streams else ():
-            by_stream.setdefault(recorded.stream, []).append(recorded.event)
-        requested = set(keys)
-        for events in by_stream.values():
-            yield from (
-                authorization
-                for authorization in exported_payments.recorded_authorizations(events)
-                if authorization.authorized.key in requested
-            )
+            keys = [recorded.event.key for recorded in page if isinstance(recorded.event, Authorized)]
+            requested = set(keys)
+            for events in payment_histories(self.store, map(order_of_key, keys)) if keys else ():
+                authorizations = exported_payments.recorded_authorizations(events)
+                yield from (item for item in authorizations if item.authorized.key in requested)

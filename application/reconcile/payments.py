@@ -8,17 +8,17 @@ ledger entry in it. It is then compared with all its events and entries, so the 
 request from its result.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import chain, groupby
 from typing import Any
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.domain.payment import Authorized
-from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import ledgers
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry, RecordedOperation
 from orderwright.domain.streams import order_of_key, payment_stream, require_order_id
@@ -92,10 +92,17 @@ class RecentOperations:
 
 def read_payments(store: EventReader, order_ids: Iterable[str]) -> Iterator[RecordedEvent]:
     """Yield the payment events of these orders, stream by stream."""
-    streams = sorted(set(map(payment_stream, order_ids)))
-    for first in range(0, len(streams), ORDERS_PER_READ):
-        events = store.read(dict.fromkeys(streams[first : first + ORDERS_PER_READ], 0))
+    for streams in batches(sorted(set(map(payment_stream, order_ids))), ORDERS_PER_READ):
+        events = store.read(dict.fromkeys(streams, 0))
         yield from sorted(events, key=lambda recorded: (recorded.stream, recorded.version))
+
+
+def payment_histories(store: EventReader, order_ids: Iterable[str]) -> Iterable[list[Any]]:
+    """Return one list of payment events for each of these orders that has any. This takes a single read."""
+    by_stream = defaultdict[str, list[Any]](list)
+    for recorded in store.read({payment_stream(order_id): 0 for order_id in order_ids}):
+        by_stream[recorded.stream].append(recorded.event)
+    return by_stream.values()
 
 
 @dataclass(slots=True)
@@ -145,12 +152,8 @@ class PaymentReconciler:
                 yield difference
 
     def _load_operations(self, order_ids: set[str]) -> dict[str, RecordedOperation]:
-        streams = {payment_stream(order_id): 0 for order_id in sorted(order_ids)}
-        by_stream: dict[str, list[Any]] = {}
-        for recorded in self.store.read(streams):
-            by_stream.setdefault(recorded.stream, []).append(recorded.event)
         operations: dict[str, RecordedOperation] = {}
-        for events in by_stream.values():
+        for events in payment_histories(self.store, sorted(order_ids)):
             operations |= ledgers.recorded_operations(events)
         return operations
 
