@@ -32,13 +32,10 @@ def parse_timestamp(value: object) -> datetime:
     except (ValueError, OverflowError):
         raise PydanticCustomError("timestamp", _FORMAT_ERROR) from None
     if timestamp.year not in _YEARS:
-        raise PydanticCustomError("timestamp", "must be between the years {first} and {last}", _BOUNDS)
+        raise PydanticCustomError("timestamp", f"must be between the years {_YEARS[0]} and {_YEARS[-1]}")
     return timestamp if time else timestamp.replace(tzinfo=timezone(timedelta(0), _DATE_ONLY))
 
 
 def localize(timestamp: datetime | None, zone: tzinfo) -> datetime | None:
     """Resolve a date that was submitted without a time to the start of that day in `zone`."""
     return start_of_day(timestamp.date(), zone) if timestamp and timestamp.tzname() == _DATE_ONLY else timestamp
-
-
-_BOUNDS = {"first": _YEARS[0], "last": _YEARS[-1]}
