@@ -69,6 +69,14 @@ class CustomerPlan(ErasurePlan):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class RetentionPlan(ErasurePlan):
+    """`refusals` has one reason for each customer and each dead letter that is old enough but cannot be erased."""
+
+    customers: int
+    refusals: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ErasureResult:
     """The number of keys destroyed, and of erased dead letters that were still open.
 
@@ -189,22 +197,6 @@ def summarize(items: Sequence[str]) -> str:
     return ", ".join(items[:MAX_LISTED]) + more
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class RetentionPlan(ErasurePlan):
-    """`refusals` has one reason for each customer and each dead letter that is old enough but cannot be erased."""
-
-    customers: int
-    refusals: tuple[str, ...]
-
-
-@dataclass(slots=True)
-class _Customer:
-    owners: set[str] = field(default_factory=set)
-    fingerprints: list[str] = field(default_factory=list)
-    blockers: list[str] = field(default_factory=list)
-    is_active: bool = False
-
-
 def plan_retention(eraser: Eraser, before: datetime, only: Collection[str] | None = None) -> RetentionPlan:
     """Plan to erase the customers whose orders have no event since `before`, and the messages rejected before then.
 
@@ -244,6 +236,14 @@ def plan_retention(eraser: Eraser, before: datetime, only: Collection[str] | Non
         customers=len(erased),
         refusals=tuple(refusals),
     )
+
+
+@dataclass(slots=True)
+class _Customer:
+    owners: set[str] = field(default_factory=set)
+    fingerprints: list[str] = field(default_factory=list)
+    blockers: list[str] = field(default_factory=list)
+    is_active: bool = False
 
 
 def _remainder(record: DeadLetterRecord, erased: Collection[str]) -> RejectedMessage | None:

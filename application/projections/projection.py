@@ -66,9 +66,9 @@ class Table:
     """The columns of each additional index."""
 
     def __post_init__(self) -> None:
-        validate_name("table", self.name)
+        _validate_name("table", self.name)
         for column, kind in self.columns.items():
-            validate_name("column", column)
+            _validate_name("column", column)
             if kind not in _ACCEPTS:
                 raise Misconfigured(f"{self.name}.{column}: unknown type {kind!r}; use one of {', '.join(_ACCEPTS)}")
         for names in (self.key, *self.indexes):
@@ -76,30 +76,6 @@ class Table:
                 raise Misconfigured(f"{self.name}: a key or index must be a list of the table's columns, not {names!r}")
         if any(self.columns[column] in {"jsonb", "text[]"} for column in self.key):
             raise Misconfigured(f"{self.name}: a key column cannot be jsonb or text[]; use a scalar type")
-
-
-def validate_name(kind: str, name: object) -> None:
-    """Raise `Misconfigured` unless the name is an SQL identifier with room for a prefix and suffix."""
-    if not isinstance(name, str) or not re.fullmatch(r"[a-z][a-z0-9_]{0,44}", name):
-        raise Misconfigured(
-            f"invalid {kind} name {name!r}: use 1 to 45 lowercase letters, digits or underscores, "
-            "starting with a letter"
-        )
-
-
-def validate_values(table: Table, values: Row) -> Row:
-    """Return the values as PostgreSQL would return them. Raise `TypeError` if one does not fit its column."""
-    result = dict(values)
-    for column, value in values.items():
-        kind = table.columns.get(column)
-        if kind is None:
-            raise TypeError(f"{table.name} has no column {column!r}; it has {', '.join(table.columns)}")
-        if value is not None:
-            if not _ACCEPTS[kind](value):
-                raise TypeError(f"{table.name}.{column} is {kind} and cannot store {value!r:.80}")
-            if convert := _AS_STORED.get(kind):
-                result[column] = convert(value)
-    return result
 
 
 class RowStore(Protocol):
@@ -178,12 +154,12 @@ class TableBuffer:
         if deleted := [key for key in self._changed if self._rows[key] is None]:
             self._store.delete(self._table, deleted)
         # Validate again, because a sum can overflow.
-        if rows := [validate_values(self._table, row) for key in self._changed if (row := self._rows[key])]:
+        if rows := [_validate_values(self._table, row) for key in self._changed if (row := self._rows[key])]:
             self._store.upsert(self._table, [tuple(row.values()) for row in rows])
 
     def _split(self, values: Row, *, key_only: bool) -> tuple[Key, Row]:
         table = self._table
-        rest = validate_values(table, values)
+        rest = _validate_values(table, values)
         key = tuple([rest.pop(column, None) for column in table.key])
         if None in key:
             raise TypeError(f"{table.name}: the key column {table.key[key.index(None)]!r} needs a value")
@@ -275,7 +251,7 @@ def instantiate(cls: object) -> Projection:
     """Create a custom projection. Raise `Misconfigured` if its declaration is incomplete."""
     if not (isinstance(cls, type) and issubclass(cls, Projection)):
         raise Misconfigured(f"{cls!r} is not a subclass of orderwright.Projection")
-    validate_name("projection", cls.name)
+    _validate_name("projection", cls.name)
     if type(cls.version) is not int or not 1 <= cls.version <= _MAX_VERSION:
         raise Misconfigured(f"{cls.name}: `version` must be an integer from 1 to {_MAX_VERSION}, not {cls.version!r}")
     if not cls.tables or not cls.handlers:
@@ -294,3 +270,27 @@ def run_handlers(projection: Projection, store: RowStore, envelopes: Iterable[En
             getattr(projection, name)(envelope, batch)
     for buffer in buffers.values():
         buffer.save()
+
+
+def _validate_name(kind: str, name: object) -> None:
+    """Raise `Misconfigured` unless the name is an SQL identifier with room for a prefix and suffix."""
+    if not isinstance(name, str) or not re.fullmatch(r"[a-z][a-z0-9_]{0,44}", name):
+        raise Misconfigured(
+            f"invalid {kind} name {name!r}: use 1 to 45 lowercase letters, digits or underscores, "
+            "starting with a letter"
+        )
+
+
+def _validate_values(table: Table, values: Row) -> Row:
+    """Return the values as PostgreSQL would return them. Raise `TypeError` if one does not fit its column."""
+    result = dict(values)
+    for column, value in values.items():
+        kind = table.columns.get(column)
+        if kind is None:
+            raise TypeError(f"{table.name} has no column {column!r}; it has {', '.join(table.columns)}")
+        if value is not None:
+            if not _ACCEPTS[kind](value):
+                raise TypeError(f"{table.name}.{column} is {kind} and cannot store {value!r:.80}")
+            if convert := _AS_STORED.get(kind):
+                result[column] = convert(value)
+    return result
