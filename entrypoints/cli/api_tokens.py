@@ -9,7 +9,6 @@ from orderwright.application.api.scopes import Scope
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")
 
@@ -34,7 +33,7 @@ def create(
             "letter or digit"
         )
     with cli.runtime() as runtime:
-        print(runtime.api_tokens().create(name, scopes, actor=current_actor()))
+        print(runtime.api_tokens().create(name, scopes, actor=cli.actor))
     cli.echo(f"created token {name}; store it now, because it cannot be shown again")
 
 
@@ -51,5 +50,5 @@ def list_tokens(cli: Cli) -> None:
 def revoke(cli: Cli, name: Name) -> None:
     """Revoke an API token. The API rejects all further requests that use the token."""
     with cli.runtime() as runtime:
-        runtime.api_tokens().revoke(name, actor=current_actor())
+        runtime.api_tokens().revoke(name, actor=cli.actor)
     cli.echo(f"revoked token {name}")

@@ -6,9 +6,9 @@ from typing import Annotated, Literal
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import parse_time_option
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.time_options import parse_time_option
 
 app = group("audit", "Export the audit log.")
 

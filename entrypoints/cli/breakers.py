@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import Reason, required_reason
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.model import State
@@ -95,7 +95,7 @@ def _force(cli: Cli, name: str, state: "State | None", reason: str, period: str 
     explanation = required_reason(reason)
     duration = _parse_duration(period) if period else None
     with cli.runtime() as runtime:
-        changes = runtime.breakers.control().force(name, state, duration=duration, who=current_actor(), why=explanation)
+        changes = runtime.breakers.control().force(name, state, duration=duration, who=cli.actor, why=explanation)
     if not changes:
         cli.echo(f"{name}: the circuit breaker is already in automatic mode")
     elif state is None:

@@ -9,10 +9,10 @@ import typer
 from orderwright.application.stock_and_cancellation_csv import parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.write_command_options import DryRun, checked_id
+from orderwright.entrypoints.cli.write_commands import DryRun
 
 if TYPE_CHECKING:
     from orderwright.application.bundles.models import BundleComponent
@@ -68,7 +68,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
     for warning in warnings:
         cli.echo(warning)
     with cli.runtime() as runtime:
-        changes = runtime.bundle_catalog().set(bundles, actor=current_actor(), dry_run=dry_run)
+        changes = runtime.bundle_catalog().set(bundles, actor=cli.actor, dry_run=dry_run)
     for change, parts in zip(changes, bundles.values(), strict=True):
         contents = ", ".join(f"{part.quantity} x {part.sku}" for part in parts)
         cli.echo(f"{'dry run: ' if dry_run else ''}bundle {change.sku} {change.status}: {contents}")
@@ -105,7 +105,7 @@ def remove(
     """Remove a bundle. Orders that were already accepted do not change."""
     sku = checked_id(sku, "SKU")
     with cli.runtime() as runtime:
-        runtime.bundle_catalog().remove(sku, actor=current_actor(), dry_run=dry_run)
+        runtime.bundle_catalog().remove(sku, actor=cli.actor, dry_run=dry_run)
     cli.echo(f"{'dry run: ' if dry_run else ''}bundle {sku} removed: new orders need stock of {sku} itself")
 
 

@@ -5,6 +5,7 @@ the exit code, and reports expected errors without a traceback.
 """
 
 import functools
+import getpass
 import inspect
 import os
 import re
@@ -108,6 +109,14 @@ class Cli:
     def settings(self) -> "Settings":
         """The effective settings."""
         return self.loaded[0]
+
+    @property
+    def actor(self) -> str:
+        """The actor name of the logged-in user, which commands store with each change for auditing."""
+        try:
+            return f"cli:{getpass.getuser()}"
+        except (OSError, KeyError):
+            return "cli"
 
     @contextmanager
     def runtime(self) -> "Iterator[Runtime]":

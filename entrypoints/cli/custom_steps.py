@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, OrderId, checked_id, execute
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 app = group("steps", "List, complete, skip and retry the custom steps of orders.")
 

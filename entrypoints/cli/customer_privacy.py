@@ -10,14 +10,13 @@ import typer
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import current_operator, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.dlq_bulk import current_operator
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.output import to_json
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
-from orderwright.entrypoints.cli.write_command_options import Yes
+from orderwright.entrypoints.cli.write_commands import Yes
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters.action_types import Operator
@@ -114,7 +113,7 @@ def erase(  # noqa: PLR0913 - one parameter per option
     if older_than and (again or dead_letter or (customer_id, email, order) != (None, None, None)):
         raise Usage("--older-than selects the customers itself; omit ID, --email, --order, --dead-letter and --again")
     default_reason = "forgotten before" if again else f"retention period of {older_than} days" if older_than else ""
-    operator = current_operator(reason or default_reason or ("(dry run)" if dry_run else ""))
+    operator = current_operator(cli, reason or default_reason or ("(dry run)" if dry_run else ""))
     with cli.runtime() as runtime:
         if again:
             return _erase_again(cli, runtime, operator, dry_run=dry_run, yes=yes)

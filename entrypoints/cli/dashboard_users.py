@@ -10,7 +10,6 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.web.dashboard.roles import Role
 
 if TYPE_CHECKING:
@@ -52,7 +51,7 @@ def add(
     with cli.runtime() as runtime:
         if not runtime.web_users().add(name, role.value, password):
             raise CommandRefused(f"user {name} already exists")
-        _audit(runtime, name, f"may {role.value}")
+        _audit(cli, runtime, name, f"may {role.value}")
     cli.echo(f"added user {name} with role {role.value}")
 
 
@@ -74,7 +73,7 @@ def remove(cli: Cli, name: Name) -> None:
     with cli.runtime() as runtime:
         users = runtime.web_users()
         _require_user(name, found=users.remove(name))
-        _audit(runtime, name, "removed")
+        _audit(cli, runtime, name, "removed")
         if users.is_empty():
             cli.echo(
                 "no users remain; to access the dashboard, restart `orderwright web` and open the admin link "
@@ -89,7 +88,7 @@ def password(cli: Cli, name: Name) -> None:
     password_hash = _read_password_hash(name)
     with cli.runtime() as runtime:
         _require_user(name, found=runtime.web_users().set_password(name, password_hash))
-        _audit(runtime, name, "another password")
+        _audit(cli, runtime, name, "another password")
     cli.echo(f"{name} has a new password")
 
 
@@ -98,13 +97,13 @@ def set_role(cli: Cli, name: Name, role: Annotated[Role, typer.Argument(help=ROL
     """Change a user's role."""
     with cli.runtime() as runtime:
         _require_user(name, found=runtime.web_users().set_role(name, role.value))
-        _audit(runtime, name, f"may {role.value}")
+        _audit(cli, runtime, name, f"may {role.value}")
     cli.echo(f"user {name} now has role {role.value}")
 
 
-def _audit(runtime: "Runtime", name: str, change: str) -> None:
+def _audit(cli: Cli, runtime: "Runtime", name: str, change: str) -> None:
     """Record an account change in the data access log, because it affects who can read personal data."""
-    runtime.web_users().log_data_access(current_actor(), [f"user {name}: {change}"])
+    runtime.web_users().log_data_access(cli.actor, [f"user {name}: {change}"])
 
 
 def _require_user(name: str, *, found: bool) -> None:

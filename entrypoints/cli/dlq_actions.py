@@ -15,6 +15,7 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli import dlq_bulk
+from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.dlq_inspection import DeadLetterId, app, build_filter, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
@@ -87,7 +88,7 @@ def resolve(
         raise Usage(
             "--did-not-happen allows no --captured, and no --reference except `lost` or `returned` for a parcel"
         )
-    operator = dlq_bulk.current_operator(reason)
+    operator = current_operator(cli, reason)
     with cli.runtime() as runtime:
         outcome = runtime.dead_letter_manager().resolve(dead_letter_id, happened, reference, operator, taken=captured)
     cli.echo(f"dead letter {dead_letter_id}: {cell(outcome.message)}")
@@ -112,7 +113,7 @@ def edit(
 
     The new body must be valid for its queue. The original is retained, and the copy links to it.
     """
-    operator = dlq_bulk.current_operator(reason)
+    operator = current_operator(cli, reason)
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         body = _new_body(manager.get(dead_letter_id).body or b"", file)

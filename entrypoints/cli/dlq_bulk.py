@@ -13,14 +13,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.queries.display_formatting import counted
+from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.dlq_inspection import FILTER_HELP, build_filter, dead_letter_row, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor, required_reason
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
-from orderwright.entrypoints.cli.write_command_options import DryRun, Yes, confirm
+from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
@@ -109,7 +109,7 @@ def apply_action(
 
     if options.dry_run:
         return _preview(cli, verb, options, state)
-    operator = current_operator(options.reason)
+    operator = current_operator(cli, options.reason)
     if not options.all_matching:
         if options.limit or options.rate:
             raise Usage("--limit and --rate require --all-matching")
@@ -178,10 +178,3 @@ def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState 
     )
     cli.echo(f"dry run: would {verb} {counted(total, 'dead letter')}")
     return OK
-
-
-def current_operator(reason: str) -> "Operator":
-    """Return the current user as an operator with this reason. Raises `Usage` if the reason is empty."""
-    from orderwright.application.dead_letters.action_types import Operator
-
-    return Operator(by=current_actor(), reason=required_reason(reason))

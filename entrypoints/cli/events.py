@@ -9,12 +9,11 @@ import typer
 
 from orderwright.domain.event import TimelineEvent
 from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.arguments import parse_id, parse_time_option
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
-from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.signals import Stopper, stopping
-from orderwright.entrypoints.cli.time_options import parse_time_option
 
 if TYPE_CHECKING:
     from orderwright.application.ports.event_feed import FeedPage

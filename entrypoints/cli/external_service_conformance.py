@@ -13,9 +13,9 @@ import typer
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

@@ -17,13 +17,12 @@ from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli.arguments import checked_id, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, Usage, usage_errors
-from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
-from orderwright.entrypoints.cli.write_command_options import DRY_RUN_OPTION, WRITE_OPTIONS, checked_id, report
+from orderwright.entrypoints.cli.write_commands import DRY_RUN_OPTION, WRITE_OPTIONS, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.stock_command import StockCommand
@@ -224,7 +223,7 @@ def _execute(cli: Cli, runtime: "Runtime", commands: Sequence["StockCommand"]) -
     from orderwright.application.commands.stock_command import BATCH_SIZE, StockBatch
 
     handler = runtime.handler(dry_run=cli.dry_run)
-    execute = partial(handler.execute, actor=current_actor(), key=cli.key and checked_id(cli.key, "--key"))
+    execute = partial(handler.execute, actor=cli.actor, key=cli.key and checked_id(cli.key, "--key"))
     changed = 0
     if len(commands) == 1:
         result = execute(commands[0], dry_run=cli.dry_run)

@@ -7,9 +7,9 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.output import in_time_zone
-from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, OrderId, checked_id, execute
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 if TYPE_CHECKING:
     from orderwright.application.attention.queries import AttentionItem

@@ -16,23 +16,12 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process import awaited, is_open
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.values import subtract_units
-from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
+from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_lines, parse_note, read_input
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.orders import app
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    Note,
-    OrderId,
-    apply,
-    checked_id,
-    execute,
-    parse_lines,
-    read_input,
-    report,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.handler import CommandHandler

@@ -10,19 +10,11 @@ from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
 from orderwright.domain.order.editing import NewLine, Swap
+from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
 from orderwright.entrypoints.cli.orders import app
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    Note,
-    OrderId,
-    apply,
-    checked_id,
-    parse_lines,
-    report,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, report
 
 _SWAP = re.compile(
     r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"

@@ -14,15 +14,12 @@ from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import NO_ADDRESS, by_line
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import AsOfOption, OrderId, encode_prefix, parse_as_of_option, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.id_arguments import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.output import in_time_zone
-from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
-from orderwright.entrypoints.cli.write_command_options import OrderId
 
 if TYPE_CHECKING:
     from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
@@ -110,7 +107,7 @@ def _customers_by_email(cli: Cli, runtime: "Runtime", email: str) -> list[str]:
 
     customers, users = runtime.queries.orders.customers_by_email(email), runtime.web_users()
     if users.can_log_data_access():
-        users.log_data_access(current_actor(), [EMAIL_SEARCH])
+        users.log_data_access(cli.actor, [EMAIL_SEARCH])
     else:
         cli.echo("warning: this search is not in the audit log, because the database role cannot write to it")
     return customers

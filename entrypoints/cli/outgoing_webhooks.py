@@ -14,7 +14,6 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.background_processes import WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
@@ -56,7 +55,7 @@ def add(
 ) -> None:
     """Create a webhook endpoint that receives future events, and print its signing secret."""
     with _manager(cli) as manager:
-        endpoint, secret = manager.add(url, event, actor=current_actor())
+        endpoint, secret = manager.add(url, event, actor=cli.actor)
     cli.object({"id": endpoint, "url": url, "events": event, "secret": secret})
     cli.echo(SECRET_NOTICE)
 
@@ -84,7 +83,7 @@ def update(
     if not (url or event):
         raise Usage("nothing to update; pass --url or --event")
     with _manager(cli) as manager:
-        manager.update(endpoint, url, event, actor=current_actor())
+        manager.update(endpoint, url, event, actor=cli.actor)
     cli.echo(f"updated endpoint {endpoint}")
 
 
@@ -130,7 +129,7 @@ def resend(
 ) -> None:
     """Send webhooks again, with the same `webhook-id` header and body."""
     with _manager(cli) as manager:
-        manager.resend(delivery, actor=current_actor())
+        manager.resend(delivery, actor=cli.actor)
     cli.echo(f"these webhook deliveries will be sent again: {', '.join(map(str, delivery))}")
 
 
@@ -147,7 +146,7 @@ def rotate_secret(
 ) -> None:
     """Replace a webhook endpoint's signing secret, and print the new one."""
     with _manager(cli) as manager:
-        secret = manager.rotate_secret(endpoint, timedelta(hours=overlap_hours), actor=current_actor())
+        secret = manager.rotate_secret(endpoint, timedelta(hours=overlap_hours), actor=cli.actor)
     cli.object({"id": endpoint, "secret": secret})
     cli.echo(SECRET_NOTICE)
 
@@ -156,7 +155,7 @@ def rotate_secret(
 def disable(cli: Cli, endpoint: EndpointId) -> None:
     """Stop sending webhooks to an endpoint until it is enabled again. No events are lost."""
     with _manager(cli) as manager:
-        manager.set_enabled(endpoint, enabled=False, actor=current_actor())
+        manager.set_enabled(endpoint, enabled=False, actor=cli.actor)
     cli.echo(f"disabled endpoint {endpoint}")
 
 
@@ -164,7 +163,7 @@ def disable(cli: Cli, endpoint: EndpointId) -> None:
 def enable(cli: Cli, endpoint: EndpointId) -> None:
     """Resume sending webhooks to an endpoint, starting with the events that it missed."""
     with _manager(cli) as manager:
-        manager.set_enabled(endpoint, enabled=True, actor=current_actor())
+        manager.set_enabled(endpoint, enabled=True, actor=cli.actor)
     cli.echo(f"enabled endpoint {endpoint}")
 
 
@@ -181,7 +180,7 @@ def remove(
             f"removing endpoint {endpoint} deletes its unsent webhooks and its delivery history; pass --yes to confirm"
         )
     with _manager(cli) as manager:
-        manager.remove(endpoint, actor=current_actor())
+        manager.remove(endpoint, actor=cli.actor)
     cli.echo(f"removed endpoint {endpoint}")
 
 

@@ -8,17 +8,10 @@ import typer
 
 from orderwright.domain.returns import ParcelProblem, Resolution
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
+from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_lines, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.parcels import Number, app
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    Note,
-    OrderId,
-    checked_id,
-    execute,
-    parse_lines,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 Problem = Annotated[
     ParcelProblem | None,

@@ -10,7 +10,6 @@ import typer
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.parcels import app
 
 if TYPE_CHECKING:
@@ -100,7 +99,7 @@ def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse
     with cli.runtime() as runtime:
         print_batches = api_backend(runtime).print_batches()
         build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
-        return build(selection, actor=current_actor())
+        return build(selection, actor=cli.actor)
 
 
 def _save(cli: Cli, kind: str, options: PrintOptions) -> int:

@@ -9,19 +9,10 @@ import typer
 
 from orderwright.domain.shipping import CustomsEntry
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
+from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_lines
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    OrderId,
-    apply,
-    checked_id,
-    execute,
-    parse_lines,
-    report,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
@@ -162,7 +153,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
             cli.echo(warning)
     effects = []
     with cli.runtime() as runtime:
-        shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=current_actor(), key=cli.key)
+        shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=cli.actor, key=cli.key)
 
         def ship(plan: "PlannedShipment") -> "CommandResult":
             result = shipper.ship(plan, dry_run=cli.dry_run)

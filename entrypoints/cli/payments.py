@@ -6,20 +6,10 @@ import typer
 
 from orderwright.domain.payment.events import RefundReason
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    Note,
-    OrderId,
-    apply,
-    checked_id,
-    execute,
-    parse_lines,
-    report,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, report
 
 app = group("payments", "Refund customers and sync payments with the payment gateway.")
 

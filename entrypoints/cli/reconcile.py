@@ -16,10 +16,10 @@ import typer
 from orderwright.application.queries.display_formatting import format_money
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.arguments import parse_time_option
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.progress import progress
-from orderwright.entrypoints.cli.time_options import parse_time_option
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

@@ -9,12 +9,11 @@ import typer
 
 from orderwright.domain.event_summary_formatting import format_count, format_time
 from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
-from orderwright.entrypoints.cli.dlq_bulk import current_operator
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
-from orderwright.entrypoints.cli.write_command_options import Yes, confirm
+from orderwright.entrypoints.cli.write_commands import Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.recovery.orders import OrderOutcome, OrderRecovery
@@ -55,7 +54,7 @@ def recover(
             confirm(effect, answer="recover", prompt="recover")
         restores = restore_log(runtime)
         with progress("reading events") as show:
-            orders = order_recovery(runtime, current_actor(), show, dry_run=dry_run)
+            orders = order_recovery(runtime, cli.actor, show, dry_run=dry_run)
             restore = restores.propose(dry_run=dry_run)
             cli.echo(f"{'dry run: ' if dry_run else ''}looking for changes lost since {format_time(restore.since)}")
             if not dry_run:
@@ -76,7 +75,7 @@ def recover(
 
 def _repeat_erasures(cli: Cli, runtime: "Runtime", *, dry_run: bool) -> set[str]:
     """Repeat the erasures and return the IDs of the erased orders that are unfinished."""
-    result = runtime.customers.repeat_erasures(current_operator("database restored"), dry_run=dry_run)
+    result = runtime.customers.repeat_erasures(current_operator(cli, "database restored"), dry_run=dry_run)
     if result.log_exists:
         erased = f"{format_count(result.customers, 'customer')} and {format_count(result.dead_letters, 'dead letter')}"
         cli.echo(f"{'would erase' if dry_run else 'erased'} {erased} again")

@@ -9,11 +9,10 @@ import typer
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.returns.events import EarlierRefunds, Resolution
+from orderwright.entrypoints.cli.arguments import Note, parse_id, parse_note, read_input
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
-from orderwright.entrypoints.cli.write_command_options import Note, apply, read_input, report
+from orderwright.entrypoints.cli.write_commands import apply, report
 
 if TYPE_CHECKING:
     from orderwright.application.commands.command import OrderCommand

@@ -11,20 +11,11 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.returns import ReturnReason, ReturnStatus
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.operator_identity import note as parse_note
 from orderwright.entrypoints.cli.parcel_printing import write_document
-from orderwright.entrypoints.cli.write_command_options import (
-    WRITE_OPTIONS,
-    Note,
-    OrderId,
-    checked_id,
-    execute,
-    parse_lines,
-)
+from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 if TYPE_CHECKING:
     from orderwright.application.returns.queries import ReturnEntry
@@ -162,7 +153,7 @@ def save_label(
     from orderwright.entrypoints.bootstrap.web import api_backend
 
     with cli.runtime() as runtime:
-        file = api_backend(runtime).print_batches().return_label(checked_id(order_id), number, actor=current_actor())
+        file = api_backend(runtime).print_batches().return_label(checked_id(order_id), number, actor=cli.actor)
     write_document(cli, file.content(), file.media_type, path, default_name="return-label")
 
 

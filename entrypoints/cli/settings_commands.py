@@ -5,9 +5,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import Reason, required_reason
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.operator_identity import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
@@ -161,7 +161,7 @@ def restore(cli: Cli, reason: Reason) -> None:
     """
     explanation = required_reason(reason)
     with cli.runtime() as runtime:
-        revision = runtime.live_settings.restore(who=current_actor(), why=explanation)
+        revision = runtime.live_settings.restore(who=cli.actor, why=explanation)
     cli.object({"version": revision.version, "values": revision.values})
 
 
@@ -239,7 +239,7 @@ def _change(cli: Cli, edit: "Edit", reason: str, expect: int | None, *, dry_run:
             before, values = editor.dry_run(edit)
             changed, version = differences(before.values, values), before.version
         else:
-            before, after = editor.change(edit, who=current_actor(), why=explanation, expect=expect)
+            before, after = editor.change(edit, who=cli.actor, why=explanation, expect=expect)
             changed, version = differences(before.values, after.values), after.version
     if cli.output_format == "table":
         cli.rows(_diff_rows(changed), DIFF_COLUMNS, empty="nothing changes")

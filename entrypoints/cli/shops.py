@@ -10,12 +10,11 @@ import typer
 from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import parse_time_option
 from orderwright.entrypoints.cli.background_processes import WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.operator_identity import current_actor
-from orderwright.entrypoints.cli.time_options import parse_time_option
-from orderwright.entrypoints.cli.write_command_options import DryRun
+from orderwright.entrypoints.cli.write_commands import DryRun
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -119,7 +118,7 @@ def disconnect(cli: Cli, shop: Shop) -> None:
         breakers = runtime.breakers.control()
         if any(breaker.dependency == name for breaker in breakers.view()):  # no call would ever close it
             for state in (State.CLOSED, None):
-                breakers.force(name, state, duration=None, who=current_actor(), why="the shop was disconnected")
+                breakers.force(name, state, duration=None, who=cli.actor, why="the shop was disconnected")
     cli.echo(f"disconnected the shop {shop}")
 
 

@@ -9,19 +9,23 @@ import typer
 from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
-from orderwright.entrypoints.cli.bulk_file_actions import execute_rows
+from orderwright.entrypoints.cli.arguments import (
+    AsOfOption,
+    Reason,
+    checked_id,
+    parse_as_of_option,
+    parse_id,
+    required_reason,
+)
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
-from orderwright.entrypoints.cli.id_arguments import parse_id
-from orderwright.entrypoints.cli.operator_identity import Reason, required_reason
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
-from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
-from orderwright.entrypoints.cli.write_command_options import (
+from orderwright.entrypoints.cli.write_commands import (
     DRY_RUN_OPTION,
     WRITE_OPTIONS,
     apply,
-    checked_id,
     describe,
+    execute_rows,
     report,
 )
 

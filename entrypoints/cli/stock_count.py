@@ -15,13 +15,12 @@ from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.cli import stock_input
-from orderwright.entrypoints.cli.bulk_file_actions import MAX_MESSAGES
+from orderwright.entrypoints.cli.arguments import checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, usage_errors
-from orderwright.entrypoints.cli.operator_identity import current_actor
 from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
-from orderwright.entrypoints.cli.write_command_options import WRITE_OPTIONS, checked_id
+from orderwright.entrypoints.cli.write_commands import MAX_MESSAGES, WRITE_OPTIONS
 
 if TYPE_CHECKING:
     from orderwright.application.stock.count_batches import CountedSku
@@ -89,7 +88,7 @@ def count(  # noqa: PLR0913 - one parameter per option
     counts = [create(row.warehouse, decode_id(row.sku), row.units) for row in rows]
     with cli.runtime() as runtime:
         stock_input.check_warehouses(cli, runtime, rows, strict=True)
-        run = CountRun(runtime.handler(dry_run=cli.dry_run), current_actor(), cli.key)
+        run = CountRun(runtime.handler(dry_run=cli.dry_run), cli.actor, cli.key)
         with progress("SKUs compared") as show:
             run.review(counts, show)
         if (doubt := run.doubt()) and not yes:

@@ -9,9 +9,9 @@ from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.stock_and_cancellation_csv import StockRow, StockTable, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
-from orderwright.entrypoints.cli.id_arguments import parse_id
 
 if TYPE_CHECKING:
     from orderwright.application.stock.count_file import CountFile

@@ -19,7 +19,7 @@ from orderwright.domain.process.attention.order_problems import order_items
 from orderwright.domain.process.stock.promise_dates import PromiseRules
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.cli.exit_codes import error_message
-from orderwright.entrypoints.cli.write_command_options import describe
+from orderwright.entrypoints.cli.write_commands import describe
 from tests.kit.shop.shop import Shop
 
 TOTAL = 4499

@@ -15,7 +15,7 @@ from orderwright.domain.payment import Authorized
 from orderwright.domain.process import Policy
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.cli.operator_identity import current_actor
+from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from tests.kit.postgres.projections import catch_up
@@ -295,4 +295,4 @@ def test_file_previews_write_nothing_and_match_the_real_run(shop, database, cli,
     assert (shop.stock("cup").on_hand, shop.stock("pot").on_hand) == (2, 125)
     catch_up(database)
     log = shop.store.sql("SELECT who, type FROM decisions_v1 WHERE who <> 'test' ORDER BY position")
-    assert log == [(current_actor(), "StockReceived"), (current_actor(), "StockAdjusted")]
+    assert log == [(Cli().actor, "StockReceived"), (Cli().actor, "StockAdjusted")]
