@@ -1,15 +1,74 @@
-"""The root Typer application of the CLI. `entrypoints.cli.registry` loads the subcommands."""
+"""The root Typer application of the CLI, with the classes that adjust its help and its error for an unknown command.
+
+`entrypoints.cli.registry` loads the subcommands.
+"""
 
 from collections.abc import Sequence
 from copy import copy
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+from typer.core import TyperCommand, TyperGroup
 
-from orderwright.entrypoints.cli.help_classes import Group
-from orderwright.entrypoints.cli.legacy_aliases import canonical_name
+ALIASES = {
+    # Commands. An exact match takes precedence, so `settings watch` is not affected.
+    "bounced": "refund-failed",
+    "conclude": "resolve",
+    "forget": "erase",
+    "keeper": "dlq-consumer",
+    "seal": "encrypt",
+    "watch": "alerts",
+    "work": "jobs",
+    # Options, without the leading dashes.
+    "article": "sku",
+    "at-least": "min-position",
+    "patience": "timeout",
+    "taken": "captured",
+    # Values of `web --serve`.
+    "hooks": "webhooks",
+    "pages": "dashboard",
+}
+"""Aliases for renamed commands, options and option values. The old names still work, but `--help` omits them."""
+
+_RECORD_OUTCOME = "To record a parcel's outcome, use `orderwright orders parcel ORDER PARCEL {}`."
+HINTS = {
+    ("orders", "refund"): "To refund an order, use `orderwright payments refund ORDER`.",
+    ("orders", "parcels"): "To list and ship parcels, use `orderwright parcels`.",
+    **{("parcels", outcome): _RECORD_OUTCOME.format(outcome) for outcome in ("delivered", "lost", "returned")},
+}
+"""Advice for the subcommands that users expect in a group, but that belong to another one."""
+
+Context = Any  # newer Typer releases bundle their own copy of Click
 
 HELP = "Crash-safe order fulfillment from acceptance to delivery, event-sourced on PostgreSQL."
+
+
+class Command(TyperCommand):
+    """A command whose help shows no value type for flags."""
+
+    def get_params(self, ctx: Context) -> list[Any]:
+        return _hide_flag_types(super().get_params(ctx))
+
+
+class Group(TyperGroup):
+    """A group whose help shows no value type for flags, and which prints the `HINTS`."""
+
+    def get_params(self, ctx: Context) -> list[Any]:
+        return _hide_flag_types(super().get_params(ctx))
+
+    def resolve_command(self, ctx: Context, args: list[str]) -> Any:  # noqa: ANN401 - see Context
+        if (hint := HINTS.get((str(self.name), args[0]))) and not ctx.resilient_parsing:
+            ctx.fail(f"No such command {args[0]!r}. {hint}")
+        return super().resolve_command(ctx, args)
+
+
+def canonical_name(name: str) -> str:
+    """Return the current name for an alias, and any other name unchanged.
+
+    The parser applies this to command names, option names and choices, not to free-form values such as IDs.
+    """
+    return ALIASES.get(name, name)
+
 
 app = typer.Typer(
     help=HELP,
@@ -56,3 +115,10 @@ def app_for(arguments: Sequence[str]) -> typer.Typer:
     narrowed.registered_commands = [entry for entry in app.registered_commands if entry.name == arguments[0]]
     narrowed.registered_groups = [entry for entry in app.registered_groups if entry.name == arguments[0]]
     return narrowed if narrowed.registered_commands or narrowed.registered_groups else app
+
+
+def _hide_flag_types(parameters: list[Any]) -> list[Any]:
+    for parameter in parameters:
+        if getattr(parameter, "is_flag", False):
+            parameter.metavar = ""
+    return parameters

@@ -14,10 +14,9 @@ from weakref import WeakKeyDictionary
 import typer
 
 from orderwright.domain.process.core.jobs import Step
-from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.app import app, canonical_name
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, setting
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage, error_message, is_thread_limit_error
-from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
 
 if TYPE_CHECKING:
@@ -144,13 +143,38 @@ def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
     return serve(cli, "keeper", processes.dead_letter_consumer, with_parent=with_parent)
 
 
-def _parse_steps(text: str) -> list[Step]:
-    names = [name.strip() for name in text.split(",") if name.strip()]
-    steps = {step.value: step for step in Step}
-    for name in names:
-        if name not in steps:
-            raise Usage(f"unknown step {name!r}; choose from {', '.join(steps)}")
-    return [steps[name] for name in names] or list(Step)
+@command(app, "alerts", settings=GATEWAY_OPTIONS)
+def alerts(
+    cli: Cli,
+    *,
+    once: Annotated[
+        bool,
+        typer.Option(
+            "--once", help="run the alert checks once, print the daily summary, and exit without sending email"
+        ),
+    ] = False,
+    with_parent: WithParent = False,
+) -> int:
+    """Send alerts and a daily summary to the email address in the alert_mail setting.
+
+    An alert is sent once a problem has persisted for three minutes, and at most one email every ten minutes. It lists
+    new problems with their fixes, and resolved problems. A recurring problem is reported at most hourly. Disk space
+    counts as low below both 10% and 10 GB. If several alert processes run, only one of them sends email.
+
+    The summary covers orders, payments and open problems, including further orders that a reported problem has
+    affected. It contains no customer names or addresses.
+
+    With --once, exits with code 1 if anything needs attention.
+    """
+    from orderwright.entrypoints.bootstrap.doctor import alert_worker, health_scanner
+    from orderwright.workers.alerts.email_rendering import render_daily_summary
+
+    if not once:
+        return serve(cli, "watch", alert_worker, with_parent=with_parent)
+    with cli.runtime() as runtime:
+        summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())
+    typer.echo(summary)
+    return FAILED if needs_attention else 0
 
 
 @contextmanager
@@ -175,6 +199,15 @@ def exit_on_thread_error() -> Iterator[None]:
     finally:
         threading.excepthook = previous_hook
         threading.Thread.start = previous_start  # type: ignore[method-assign]
+
+
+def _parse_steps(text: str) -> list[Step]:
+    names = [name.strip() for name in text.split(",") if name.strip()]
+    steps = {step.value: step for step in Step}
+    for name in names:
+        if name not in steps:
+            raise Usage(f"unknown step {name!r}; choose from {', '.join(steps)}")
+    return [steps[name] for name in names] or list(Step)
 
 
 def _log_and_exit(failure: threading.ExceptHookArgs) -> None:

@@ -22,7 +22,7 @@ import typer
 from orderwright.application.time_input import parse_seconds
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli import exit_codes
-from orderwright.entrypoints.cli.help_classes import Command
+from orderwright.entrypoints.cli.app import Command
 from orderwright.entrypoints.cli.output import Format, Row, emit_object, emit_rows
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
 from orderwright.entrypoints.cli.program_name import program
 from orderwright.entrypoints.cli.signals import stopping
-from orderwright.entrypoints.cli.submit_output import print_problems
+from orderwright.entrypoints.cli.submit import print_problems
 from orderwright.entrypoints.cli.web import has_web_extra
 
 if TYPE_CHECKING:

@@ -1,6 +1,10 @@
 """`orderwright dlq retry|discard|restore|edit|resolve`: operator actions on dead letters.
 
 Each action requires a reason and is stored as an event.
+
+`retry`, `discard` and `restore` act on many dead letters, which the user selects either by ID or by a filter with
+`--all-matching`. The command shows its progress, and `--rate` limits its speed. On Ctrl-C, the command stops cleanly.
+It then prints how many dead letters it processed and how to resume.
 """
 
 import os
@@ -8,49 +12,114 @@ import shlex
 import subprocess
 import sys
 import tempfile
-from dataclasses import asdict
+from collections.abc import Callable, Sequence
+from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.entrypoints.cli import dlq_bulk
+from orderwright.application.queries.display_formatting import counted
 from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.dlq_inspection import DeadLetterId, app, build_filter, iter_dead_letters
-from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
+from orderwright.entrypoints.cli.dlq_inspection import (
+    FILTER_HELP,
+    DeadLetterId,
+    app,
+    build_filter,
+    dead_letter_row,
+    iter_dead_letters,
+)
+from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
 from orderwright.entrypoints.cli.output import cell
+from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.signals import stopping
+from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
+
+if TYPE_CHECKING:
+    from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
+    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.ports.dead_letters import DeadLetterState
 
 PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]
+MAX_SHOWN = 20
 _MAX_BODY_BYTES = 4 * 1024 * 1024
+
+Selection = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="ID... | FILTER...", help=f"dead letter IDs or, with --all-matching, {FILTER_HELP}", show_default=False
+    ),
+]
+Reason = Annotated[
+    str, typer.Option("--reason", help="an explanation, stored with the change (required)", show_default=False)
+]
+Limit = Annotated[
+    int | None,
+    typer.Option(help="with --all-matching: maximum number of dead letters to process", min=1, show_default=False),
+]
+Rate = Annotated[
+    str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min", show_default=False)
+]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class BulkOptions:
+    """The command-line options of a bulk action. An invalid rate raises `Usage`."""
+
+    selection: Selection = None
+    reason: Reason = ""
+    all_matching: Annotated[
+        bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")
+    ] = False
+    limit: Limit = None
+    rate: Rate = None
+    dry_run: DryRun = False
+    yes: Yes = False
+
+    def __post_init__(self) -> None:
+        parse_rate(self.rate)
+
+    def ids(self) -> list[int]:
+        """Parse the selection as dead letter IDs. Raises `Usage` if there are none or one is invalid."""
+        if not self.selection:
+            raise Usage("specify dead letter IDs, or a filter with --all-matching")
+        for text in self.selection:
+            if not (text.isascii() and text.isdecimal() and len(text) <= 15):
+                raise Usage(f"{cell(text)[:40]!r} is not a dead letter ID; to use a filter, add --all-matching")
+        return [int(text) for text in self.selection]
+
+    def command(self, verb: str, processed: int) -> str:
+        """Return the shell command that resumes an interrupted action.
+
+        `processed` excludes skipped dead letters, because they still match and count toward the new limit.
+        """
+        arguments = ["orderwright", "dlq", verb, "--all-matching", *(self.selection or ()), "--reason", self.reason]
+        arguments += ["--rate", self.rate] if self.rate else []
+        arguments += ["--limit", str(self.limit - processed)] if self.limit else []
+        return shlex.join(arguments)
 
 
 @command(app, "retry", data=True)
-def retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
+def retry(cli: Cli, options: BulkOptions) -> int:
     """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
     if options.dry_run:
         return _preview_retry(cli, options)
-    return dlq_bulk.apply_action(cli, "retry", lambda manager, ids, operator: manager.retry(ids, operator), options)
+    return _apply_action(cli, "retry", options)
 
 
 @command(app, "discard", data=True)
-def discard(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
+def discard(cli: Cli, options: BulkOptions) -> int:
     """Mark dead letters as discarded. They are retained, and `dlq restore` reopens them."""
-    return dlq_bulk.apply_action(cli, "discard", lambda manager, ids, operator: manager.discard(ids, operator), options)
+    return _apply_action(cli, "discard", options)
 
 
 @command(app, "restore", data=True)
-def restore(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
+def restore(cli: Cli, options: BulkOptions) -> int:
     """Reopen discarded dead letters."""
     from orderwright.application.ports.dead_letters import DeadLetterState
 
-    return dlq_bulk.apply_action(
-        cli,
-        "restore",
-        lambda manager, ids, operator: manager.restore(ids, operator),
-        options,
-        DeadLetterState.DISCARDED,
-    )
+    return _apply_action(cli, "restore", options, DeadLetterState.DISCARDED)
 
 
 @command(app, "resolve")
@@ -79,7 +148,7 @@ def resolve(
             help="when resolving a payment authorization, record that the gateway also captured the payment",
         ),
     ] = False,
-    reason: dlq_bulk.Reason = "",
+    reason: Reason = "",
 ) -> int:
     """Record whether an external service call with an unknown outcome took effect. Check with the service first."""
     if happened is None:
@@ -104,7 +173,7 @@ def edit(
         Path | None,
         typer.Option(help="file with the new message body; pass - to read standard input", show_default=False),
     ] = None,
-    reason: dlq_bulk.Reason = "",
+    reason: Reason = "",
     then_retry: Annotated[
         bool, typer.Option("--retry", help="retry the edited copy of the message immediately")
     ] = False,
@@ -125,15 +194,78 @@ def edit(
         if not then_retry:
             cli.echo(f"to retry it: orderwright dlq retry {copy_id} --reason {shlex.quote(reason)}")
             return OK
-        return dlq_bulk.report_outcomes(cli, manager.retry([copy_id], operator))
+        return _report_outcomes(cli, manager.retry([copy_id], operator))
 
 
-def _preview_retry(cli: Cli, options: dlq_bulk.BulkOptions) -> int:
+def parse_rate(rate: str | None) -> float | None:
+    """Convert `50/s`, `600/min` or `50` to a rate per second. Raises `Usage` if it is invalid."""
+    if rate is None:
+        return None
+    number, _, unit = rate.partition("/")
+    unit_seconds = {"": 1.0, "s": 1.0, "min": 60.0, "m": 60.0, "h": 3600.0}
+    try:
+        value = float(number) / unit_seconds[unit]
+    except (ValueError, KeyError):
+        value = 0.0
+    if not 0.0001 <= value <= 100_000:
+        raise Usage(f"--rate {cell(rate)[:40]!r}: expected a rate such as 50/s, 600/min or 100/h")
+    return value
+
+
+def _apply_action(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None" = None) -> int:
+    """Apply or preview an action on the selected dead letters, and return the exit code."""
+    from orderwright.application.dead_letters import Redrive
+
+    if options.dry_run:
+        return _preview(cli, verb, options, state)
+    operator = current_operator(cli, options.reason)
+    if not options.all_matching:
+        if options.limit or options.rate:
+            raise Usage("--limit and --rate require --all-matching")
+        ids = options.ids()
+        with cli.runtime() as runtime:
+            return _report_outcomes(cli, _action(runtime.dead_letter_manager(), verb)(ids, operator))
+    criteria = build_filter(cli, options.selection, state)
+    with cli.runtime() as runtime:
+        manager = runtime.dead_letter_manager()
+        total = manager.count(criteria)
+        if not total:
+            cli.echo("no dead letters match")
+            return OK
+        if not options.yes:
+            count = min(total, options.limit or total)
+            confirm(f"{verb} {counted(count, 'dead letter')}", answer=str(count), prompt="the number")
+        with stopping() as stopper, progress(verb) as show:
+            redrive = Redrive(
+                source=manager,
+                decide=lambda ids: _action(manager, verb)(ids, operator),
+                wait=stopper.wait,
+                rate=parse_rate(options.rate),
+                limit=options.limit,
+                on_progress=show,
+            )
+            tally = redrive.run(criteria, manager.now())
+    return _report(cli, verb, options, tally)
+
+
+def _report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
+    """Print the outcome for each dead letter and return the exit code."""
+    for outcome in outcomes:
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
+    done = sum(outcome.done for outcome in outcomes)
+    return OK if done == len(outcomes) else (PARTIAL if done else REFUSED)
+
+
+def _action(manager: "DeadLetterManager", verb: str) -> Callable[[Sequence[int], "Operator"], "list[Outcome]"]:
+    return {"retry": manager.retry, "discard": manager.discard, "restore": manager.restore}[verb]
+
+
+def _preview_retry(cli: Cli, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if options.all_matching:
             criteria = build_filter(cli, options.selection)
-            records = iter_dead_letters(manager, criteria, options.limit or dlq_bulk.MAX_SHOWN, 0, oldest=True)
+            records = iter_dead_letters(manager, criteria, options.limit or MAX_SHOWN, 0, oldest=True)
             ids = [record.id for record in records]
             total = manager.count(criteria)
         else:
@@ -161,3 +293,36 @@ def _new_body(old: bytes, file: Path | None) -> bytes | None:
             raise Usage(f"the editor {editor[0]} exited with an error; nothing was changed")
         new = path.read_bytes()
     return None if new == old else new
+
+
+def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress") -> int:
+    for outcome in tally.refused[:MAX_SHOWN]:
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
+    if tally.not_done > MAX_SHOWN:
+        cli.echo(f"... and {tally.not_done - MAX_SHOWN} more dead letters skipped")
+    cli.echo(f"{verb}: {tally.done} of {counted(tally.total, 'dead letter')} processed, {tally.not_done} skipped")
+    if tally.stopped:
+        cli.echo(f"interrupted; to resume: {options.command(verb, tally.done)}")
+        return INTERRUPTED
+    if tally.not_done:
+        return PARTIAL if tally.done else FAILED
+    return OK
+
+
+def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None") -> int:
+    with cli.runtime() as runtime:
+        manager = runtime.dead_letter_manager()
+        if not options.all_matching:
+            records = manager.dead_letters.get(options.ids())
+            total = len(records)
+        else:
+            criteria = build_filter(cli, options.selection, state)
+            total = min(manager.count(criteria), options.limit or 2**62)
+            records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
+    cli.rows(
+        [dead_letter_row(record) for record in records],
+        ["id", "state", "where", "order_id", "reason"],
+        empty="no dead letters match",
+    )
+    cli.echo(f"dry run: would {verb} {counted(total, 'dead letter')}")
+    return OK

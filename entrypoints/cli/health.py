@@ -10,8 +10,7 @@ from typing import Annotated
 import typer
 
 from orderwright.application.diagnostics import heartbeat_probes
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.help_classes import Command
+from orderwright.entrypoints.cli.app import Command, group
 
 app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")
 

@@ -1,7 +1,9 @@
-"""The `orderwright orders` subcommands that change an order, for example to cancel it or put it on hold."""
+"""The `orderwright orders` subcommands that change an order, for example to cancel it, hold it or edit its goods."""
 
+import re
 import shlex
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
@@ -11,12 +13,23 @@ import typer
 
 from orderwright.application.files.text_files import decode_text
 from orderwright.application.stock_and_cancellation_csv import Cancellation, read_cancellations
+from orderwright.domain.currencies import EXPONENTS
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id, encode_id
+from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process import awaited, is_open
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.values import subtract_units
-from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_lines, parse_note, read_input
+from orderwright.entrypoints.cli.arguments import (
+    Note,
+    OrderId,
+    checked_id,
+    parse_id,
+    parse_lines,
+    parse_note,
+    read_input,
+)
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
 from orderwright.entrypoints.cli.needs_attention import command_lines, item_row
@@ -30,6 +43,11 @@ if TYPE_CHECKING:
 
 POLL_INTERVAL_S = 0.2
 REPORT_INTERVAL_S = 10.0
+
+_SWAP = re.compile(
+    r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"
+)
+_ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
 
 
 class CollectChoice(StrEnum):
@@ -84,65 +102,6 @@ def cancel(  # noqa: PLR0913 - one parameter per option
         if result.applied:
             return _wait_for_cancellation(cli, handler, encoded, before)
     return report(cli, request, result)
-
-
-def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str) -> int:
-    from orderwright.application.orders.commands import CancelOrder
-
-    rows, warnings = read_cancellations(file)
-    for warning in warnings:
-        cli.echo(warning)
-    if any(row.lines for row in rows) and not (cli.key or cli.dry_run):
-        raise Usage(
-            "--key is required when the CSV file lists individual order lines to cancel. Pass an "
-            "idempotency key, such as ticket-17, so that a rerun does not cancel additional units"
-        )
-    with cli.runtime() as runtime:
-
-        def cancel_row(row: Cancellation) -> "CommandResult":
-            request = CancelOrder(
-                decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
-            )
-            return apply(cli, runtime, request)
-
-        return execute_rows(
-            cli,
-            rows,
-            cancel_row,
-            operation=CancelOrder.operation,
-            summary="cancellations requested",
-            label=lambda row: f"{row.location}: {decode_id(row.order_id)}",
-        )
-
-
-def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
-    """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
-    from orderwright.domain.process.payments.money_owed import money_owed
-
-    next_at = time.monotonic() + REPORT_INTERVAL_S
-    while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
-        if time.monotonic() > next_at:
-            cli.echo(f"{decode_id(order_id)}: waiting for {_describe_wait(order_id, loaded.view)}")
-            next_at = time.monotonic() + REPORT_INTERVAL_S
-        time.sleep(POLL_INTERVAL_S)
-    if order.cancellations == before:
-        cli.echo(f"{decode_id(order_id)}: too late, already shipped")
-        return REFUSED
-    total = subtract_units(order.cancelled, order.edited_out) if order.edited_out else order.cancelled
-    cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in total)
-    cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
-    for item in money_owed(loaded.view):
-        cli.echo("\n".join([f"{item.problem}. {item.action}", *command_lines(item_row(item))]))
-    return 0
-
-
-def _describe_wait(order_id: str, view: "OrderView") -> str:
-    """Describe what the cancellation is waiting for."""
-    for step, part, ordinal in view.process.failed:
-        if is_open(view, JobKey(view.order_id, step, part, ordinal)):
-            term = shlex.quote(f"order={decode_id(order_id)}")
-            return f"an operator: the outcome of `{step}` is unknown. See orderwright dlq list {term}"
-    return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"
 
 
 @command(app, "hold", options=WRITE_OPTIONS)
@@ -267,3 +226,157 @@ def parcel(
 
     request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome), correct=correct)
     return execute(cli, request)
+
+
+@command(app, "edit", options=WRITE_OPTIONS)
+def edit(  # noqa: PLR0913 - one argument per option
+    cli: Cli,
+    *,
+    order_id: OrderId,
+    swap: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="LINE:SKU",
+            help="replace the line's unshipped units at the same price; 2x1:SKU replaces one unit of line 2, and "
+            "2:SKU:29.90 sets the price of all replaced units; without a price, put a colon after a SKU that contains "
+            "one; repeatable",
+        ),
+    ] = None,
+    add: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="SKU:QUANTITY:AMOUNT", help="add a line; AMOUNT is the price of all its units; repeatable"
+        ),
+    ] = None,
+    remove: Annotated[list[str] | None, typer.Option(metavar="LINE:QUANTITY", help="remove units; repeatable")] = None,
+    payment: Annotated[
+        str | None, typer.Option(metavar="TOKEN", help="charge a higher total's difference to this payment method")
+    ] = None,
+    paid_by: Annotated[
+        str | None, typer.Option(metavar="NAME", help="how the shop collected the difference, such as 'Bank transfer'")
+    ] = None,
+    revision: Annotated[
+        int | None, typer.Option(help="refuse the edit if the order has changed since this revision (see --dry-run)")
+    ] = None,
+    notify: Annotated[bool, typer.Option("--notify", help="email the customer once the edit is applied")] = False,
+    note: Note = "",
+) -> int:
+    """Swap, add and remove goods that have not shipped, all or nothing.
+
+    Amounts include tax and need their decimal places, such as 29.90. A worker stops the parcels, takes any second
+    payment, and applies the edit. If a parcel ships first or the payment fails, the unchanged order needs attention.
+    """
+    from orderwright.application.orders.edit_order import EditOrder
+
+    with cli.runtime() as runtime:
+        currency = runtime.handler(dry_run=cli.dry_run).currency(parse_id(order_id, "ORDER"))
+
+        def is_sku(text: str) -> bool:
+            return bool(runtime.queries.stock.levels(sku=encode_id(text), limit=1))
+
+        request = EditOrder(
+            checked_id(order_id),
+            swap=[parse_swap(text, currency, is_sku) for text in swap or ()],
+            add=[parse_add(text, currency) for text in add or ()],
+            remove=parse_lines(remove, "--remove"),
+            payment=payment,
+            paid_by=paid_by,
+            revision=revision,
+            notify=notify,
+            note=note,
+        )
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)
+
+
+def parse_swap(text: str, currency: str, is_sku: Callable[[str], bool]) -> Swap:
+    """Parse `LINE[xQUANTITY]:SKU[:AMOUNT]`. The last of several colons always starts the amount, which may be empty."""
+    if not (match := _SWAP.fullmatch(text)):
+        raise Usage(f"--swap {text}: expected LINE:SKU or LINE:SKU:AMOUNT, such as 1:SHIRT-L")
+    sku, price, amount = match["sku"] or match["plain_sku"], match["amount"], None
+    if price:
+        advice = f". If the SKU is {sku}:{price}, write {text}: with a final colon"
+        amount = _parse_amount(price, currency, f"--swap {text}", advice)
+        if is_sku(f"{sku}:{price}"):
+            padded = f"0{price}" if amount else f"{0:02.{EXPONENTS[currency]}f}"
+            raise Usage(
+                f"--swap {text}: {price} could be a price or part of a SKU{advice}. For a price, write {padded}"
+            )
+    quantity = int(match["quantity"]) if match["quantity"] else None
+    return Swap(line=int(match["line"]), sku=sku, quantity=quantity, amount=amount)
+
+
+def parse_add(text: str, currency: str) -> NewLine:
+    """Parse `SKU:QUANTITY:AMOUNT`. All other colons belong to the SKU."""
+    if not (match := _ADD.fullmatch(text)):
+        raise Usage(f"--add {text}: expected SKU:QUANTITY:AMOUNT, such as SOCKS:2:9.90")
+    amount = _parse_amount(match["amount"], currency, f"--add {text}")
+    return NewLine(sku=match["sku"], quantity=int(match["quantity"]), amount=amount)
+
+
+def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str) -> int:
+    from orderwright.application.orders.commands import CancelOrder
+
+    rows, warnings = read_cancellations(file)
+    for warning in warnings:
+        cli.echo(warning)
+    if any(row.lines for row in rows) and not (cli.key or cli.dry_run):
+        raise Usage(
+            "--key is required when the CSV file lists individual order lines to cancel. Pass an "
+            "idempotency key, such as ticket-17, so that a rerun does not cancel additional units"
+        )
+    with cli.runtime() as runtime:
+
+        def cancel_row(row: Cancellation) -> "CommandResult":
+            request = CancelOrder(
+                decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
+            )
+            return apply(cli, runtime, request)
+
+        return execute_rows(
+            cli,
+            rows,
+            cancel_row,
+            operation=CancelOrder.operation,
+            summary="cancellations requested",
+            label=lambda row: f"{row.location}: {decode_id(row.order_id)}",
+        )
+
+
+def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
+    """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
+    from orderwright.domain.process.payments.money_owed import money_owed
+
+    next_at = time.monotonic() + REPORT_INTERVAL_S
+    while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
+        if time.monotonic() > next_at:
+            cli.echo(f"{decode_id(order_id)}: waiting for {_describe_wait(order_id, loaded.view)}")
+            next_at = time.monotonic() + REPORT_INTERVAL_S
+        time.sleep(POLL_INTERVAL_S)
+    if order.cancellations == before:
+        cli.echo(f"{decode_id(order_id)}: too late, already shipped")
+        return REFUSED
+    total = subtract_units(order.cancelled, order.edited_out) if order.edited_out else order.cancelled
+    cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in total)
+    cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
+    for item in money_owed(loaded.view):
+        cli.echo("\n".join([f"{item.problem}. {item.action}", *command_lines(item_row(item))]))
+    return 0
+
+
+def _describe_wait(order_id: str, view: "OrderView") -> str:
+    """Describe what the cancellation is waiting for."""
+    for step, part, ordinal in view.process.failed:
+        if is_open(view, JobKey(view.order_id, step, part, ordinal)):
+            term = shlex.quote(f"order={decode_id(order_id)}")
+            return f"an operator: the outcome of `{step}` is unknown. See orderwright dlq list {term}"
+    return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"
+
+
+def _parse_amount(text: str, currency: str, option: str, advice: str = "") -> int:
+    from orderwright.application.amounts import parse_price
+
+    try:
+        return parse_price(text, currency, "amount")
+    except CommandRefused as error:
+        raise Usage(f"{option}: {error.reason}{advice}") from None

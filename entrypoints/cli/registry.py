@@ -1,7 +1,6 @@
 """Import all command modules and assign each command to a section of `--help`."""
 
 from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
-    alert_worker,
     api_tokens,
     audit,
     background_processes,
@@ -28,7 +27,6 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     migrate,
     needs_attention,
     order_actions,
-    order_edit,
     orders,
     outgoing_webhooks,
     parcel_claims,
@@ -38,7 +36,6 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     projections,
     reconcile,
     recover,
-    replay,
     report,
     returns,
     rules,
@@ -51,8 +48,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     submit,
     web,
 )
-from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.help_classes import Context, Group
+from orderwright.entrypoints.cli.app import Context, Group, app
 
 __all__ = ["app"]
 

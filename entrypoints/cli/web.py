@@ -11,11 +11,10 @@ import typer
 
 from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.app import app, canonical_name
 from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, BackgroundProcess, WithParent, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.legacy_aliases import canonical_name
 from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ import yaml
 
 from orderwright.application.settings.shop_settings import SHOP_SECRETS
 from orderwright.application.settings.startup_settings import Settings
-from orderwright.entrypoints.cli.legacy_aliases import canonical_name
+from orderwright.entrypoints.cli.app import canonical_name
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.paths import ROOT
 

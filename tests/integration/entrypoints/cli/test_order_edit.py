@@ -12,7 +12,7 @@ from orderwright.commands import NewLine, Swap
 from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.order_edit import parse_add, parse_swap
+from orderwright.entrypoints.cli.order_actions import parse_add, parse_swap
 from orderwright.entrypoints.cli.registry import app
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive

@@ -10,7 +10,7 @@ from orderwright.application.intake.submit_report import SubmitReport
 from orderwright.domain.process.core.jobs import Step
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.cli.submit_output import print_report
+from orderwright.entrypoints.cli.submit import print_report
 
 
 @pytest.mark.parametrize(

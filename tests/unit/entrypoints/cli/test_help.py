@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 from orderwright import commands
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.entrypoints.cli import dlq_inspection
-from orderwright.entrypoints.cli.help_classes import HINTS
+from orderwright.entrypoints.cli.app import HINTS
 from orderwright.entrypoints.cli.registry import PANELS, app
 from orderwright.entrypoints.cli.write_commands import SENTENCES
 from tests.kit.cli_command import COMMAND
