@@ -32,7 +32,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.custom_steps.progress import dependency_name
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
-from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory, Storage
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.leases import PostgresLeases
@@ -46,13 +46,8 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
 
-class Coordination:
+class Coordination(DatabaseBackedFactory):
     """Factory for leases and etcd status. Its connections close with `exit_stack`."""
-
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
-        self._settings = settings
-        self._storage = storage
-        self._exit_stack = exit_stack
 
     def leases(self, process_type: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
         """Create a lease manager that releases its leases on shutdown."""
@@ -140,13 +135,8 @@ def _access(settings: Settings) -> "EtcdConfig":
     )
 
 
-class LiveSettings:
+class LiveSettings(DatabaseBackedFactory):
     """Access to the live settings. Its connections close with `exit_stack`."""
-
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
-        self._settings = settings
-        self._storage = storage
-        self._exit_stack = exit_stack
 
     def store(self) -> SettingsStore:
         """Open the settings store."""

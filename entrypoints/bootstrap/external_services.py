@@ -13,7 +13,7 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.process_config import policy
-from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.missing_settings import missing_settings
 from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures, ProductNames
@@ -194,13 +194,8 @@ class Gateway:
         )
 
 
-class Webhooks:
+class Webhooks(DatabaseBackedFactory):
     """Factory for webhook components, which close with `exit_stack`."""
-
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
-        self._settings = settings
-        self._storage = storage
-        self._exit_stack = exit_stack
 
     def inbox(self) -> "PostgresWebhookInbox":
         """Return the inbox of received webhooks."""

@@ -11,7 +11,7 @@ from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE, In
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouses
-from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory, Storage
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeups import QUEUES, WakeUps, validate_wakeups
 
@@ -20,13 +20,8 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.messaging.broker import Broker
 
 
-class Messaging:
+class Messaging(DatabaseBackedFactory):
     """Lazy factory for broker connections, which close with `exit_stack`."""
-
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
-        self._settings = settings
-        self._storage = storage
-        self._exit_stack = exit_stack
 
     def broker(self) -> "Broker":
         """Return the configured broker. A `pgmq://` URL without a database uses the main database."""

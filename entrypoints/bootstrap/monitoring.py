@@ -6,6 +6,7 @@ The library for each feature is imported only if the settings enable that featur
 import os
 from contextlib import ExitStack, nullcontext
 from datetime import datetime
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import structlog
@@ -15,14 +16,12 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.telemetry import Telemetry
 from orderwright.application.settings.startup_settings import Settings, parse_metrics_address
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.storage import Storage
+from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory
 from orderwright.infrastructure.gateways import providers
 from orderwright.infrastructure.gateways.provider import AdapterContext
 from orderwright.infrastructure.monitoring.tracing_environment import traces_url
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     from prometheus_client.registry import Collector, CollectorRegistry
 
     from orderwright.application.intake.accept import TraceSubmissions
@@ -91,13 +90,8 @@ class Monitoring:
         return tracer
 
 
-class Alerts:
+class Alerts(DatabaseBackedFactory):
     """Factory for the alerting adapters, which close with `exit_stack`."""
-
-    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
-        self._settings = settings
-        self._storage = storage
-        self._exit_stack = exit_stack
 
     def mailer(self) -> "AlertMailer":
         """Create the sender for `alert_mail`, using the SMTP server for customer emails. Raises `Misconfigured`."""
@@ -125,7 +119,7 @@ class Alerts:
 
         return read_daily_stats(self._storage.dsn(), since, until)
 
-    def database_directory(self) -> "Path | None":
+    def database_directory(self) -> Path | None:
         """Return PostgreSQL's data directory if it is on this host."""
         from orderwright.infrastructure.postgres.data_directory import find_data_directory
 

@@ -1,5 +1,6 @@
 """Build the components that manage and send outgoing webhooks."""
 
+from collections.abc import Callable
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
@@ -13,8 +14,6 @@ from orderwright.entrypoints.bootstrap.process_config import promise_rules
 from orderwright.entrypoints.bootstrap.storage import Storage
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from orderwright.application.outgoing_webhooks.manager import WebhookManager
     from orderwright.workers.outgoing_webhooks.process import WebhookSender
 
@@ -56,7 +55,7 @@ class OutgoingWebhooks:
         leases = self._coordination.leases("webhook-sender")
         return WebhookSender(dependencies, leases, heartbeat or NullHeartbeat(), self._settings.grace_s)
 
-    def _client_factory(self) -> "Callable[[str], WebhookClient]":
+    def _client_factory(self) -> Callable[[str], WebhookClient]:
         try:
             allowed = [ip_network(text) for text in self._settings.webhook_allowed_networks.split()]
         except ValueError as error:

@@ -224,6 +224,15 @@ class Storage:
         return "in the way" if HealthQueries(self.direct_dsn()).is_pooled() else "passed by"
 
 
+class DatabaseBackedFactory:
+    """The base of the factories whose components need the database and close with `exit_stack`."""
+
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._exit_stack = exit_stack
+
+
 class Maintenance:
     """The administrative operations that code outside this package may run on the database."""
 
