@@ -34,7 +34,9 @@ def main() -> None:
     """Run one command and exit with its code."""
     _reopen_closed_streams()
     if sys.argv[1:2] == ["health"] and sys.argv[2:3] in (["live"], ["ready"]) and not {"-h", "--help"} & {*sys.argv}:
-        sys.exit(_health())  # probes run every few seconds, so skip all other imports
+        from orderwright.application.diagnostics.heartbeat_probes import main as check_health
+
+        sys.exit(check_health(sys.argv[2:]))  # probes run every few seconds, so skip all other imports
     _escape_unencodable_output()
     _enable_failpoints()
     signal.signal(signal.SIGTERM, _terminate)
@@ -76,12 +78,6 @@ def _run_command() -> None:
         app_for(sys.argv[1:])(prog_name="orderwright")
     finally:
         gc.freeze()  # the command has closed its resources, so the collection at exit can skip all objects
-
-
-def _health() -> int:
-    from orderwright.application.diagnostics.heartbeat_probes import main as check_health
-
-    return check_health(sys.argv[2:])
 
 
 def _escape_unencodable_output() -> None:

@@ -76,6 +76,15 @@ def parse_time_option(cli: Cli, text: str, option: str, *, end_of_day: bool = Fa
         return parse_time(text, cli.settings.zone, end_of_day=end_of_day, field=option)
 
 
+def parse_period(cli: Cli, since: str | None, until: str | None) -> tuple[datetime | None, datetime | None]:
+    """Parse `--since` and `--until`. Raises `Usage` if one is invalid or they are swapped."""
+    first = None if since is None else parse_time_option(cli, since, "--since")
+    last = None if until is None else parse_time_option(cli, until, "--until", end_of_day=True)
+    if first and last and first > last:
+        raise Usage(f"--since {since} is later than --until {until}; swap them")
+    return first, last
+
+
 def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
     """Parse `--as-of` into an event position or a time. Raises `Usage`."""
     from orderwright.application.queries.point_in_time import parse_as_of

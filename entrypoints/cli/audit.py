@@ -1,14 +1,12 @@
 """`orderwright audit`: export the audit log."""
 
-import sys
 from typing import Annotated, Literal
 
 import typer
 
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.arguments import parse_time_option
+from orderwright.entrypoints.cli.arguments import parse_period
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import Usage
 
 app = group("audit", "Export the audit log.")
 
@@ -37,18 +35,9 @@ def export(
 
     The command fails if the projector does not catch up with the event log within `replica_wait_s`.
     """
-    from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.queries.audit_log import AuditRecord
 
-    first = None if since is None else parse_time_option(cli, since, "--since")
-    last = None if until is None else parse_time_option(cli, until, "--until", end_of_day=True)
-    if first and last and first > last:
-        raise Usage(f"--since {since} is later than --until {until}; swap them")
+    first, last = parse_period(cli, since, until)
     cli.has_result = True
     with cli.runtime() as runtime:
-        records = runtime.queries.audit_log.export(first, last)
-        if output_format == "csv":
-            sys.stdout.buffer.writelines(chunk.encode() for chunk in csv_chunks(AuditRecord._fields, records))
-        else:
-            cli.output_format = output_format
-            cli.rows((record._asdict() for record in records), AuditRecord._fields)
+        cli.export(runtime.queries.audit_log.export(first, last), AuditRecord._fields, output_format)

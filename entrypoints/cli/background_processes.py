@@ -5,7 +5,7 @@ The first SIGTERM or SIGINT starts a graceful shutdown. A second signal stops th
 
 import os
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Annotated, Protocol
@@ -20,8 +20,6 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage, error_message,
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -61,7 +59,7 @@ class BackgroundProcess(Protocol):
 def serve(
     cli: Cli,
     name: str,
-    create_process: "Callable[[Runtime, HeartbeatPort], BackgroundProcess]",
+    create_process: Callable[["Runtime", "HeartbeatPort"], BackgroundProcess],
     *,
     with_parent: bool,
     child: int = 0,

@@ -65,8 +65,7 @@ def set_bundles(  # noqa: PLR0913 - one parameter per option
         bundles, warnings = {checked_id(sku, "SKU"): _components(components, weights or [], names or [])}, []
     else:
         raise Usage("specify either SKU with at least one --component, or --file")
-    for warning in warnings:
-        cli.echo(warning)
+    cli.echo(*warnings)
     with cli.runtime() as runtime:
         changes = runtime.bundle_catalog().set(bundles, actor=cli.actor, dry_run=dry_run)
     for change, parts in zip(changes, bundles.values(), strict=True):

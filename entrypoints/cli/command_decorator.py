@@ -10,12 +10,12 @@ import inspect
 import os
 import re
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, is_dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
@@ -23,11 +23,9 @@ from orderwright.application.time_input import parse_seconds
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli import exit_codes
 from orderwright.entrypoints.cli.app import Command
-from orderwright.entrypoints.cli.output import Format, Row, emit_object, emit_rows
+from orderwright.entrypoints.cli.output import Format, Row, cell, emit_object, emit_rows
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
     from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -119,7 +117,7 @@ class Cli:
             return "cli"
 
     @contextmanager
-    def runtime(self) -> "Iterator[Runtime]":
+    def runtime(self) -> Iterator["Runtime"]:
         """Configure logging, then open the runtime for the duration of the block."""
         self.start_logging()
         from orderwright.entrypoints.bootstrap import Runtime
@@ -149,13 +147,24 @@ class Cli:
 
         logs.configure(pretty=sys.stderr.isatty(), level="error")
 
-    def rows(self, rows: "Iterable[Row]", columns: "Sequence[str]", *, empty: str = "no results") -> int:
+    def rows(self, rows: Iterable[Row], columns: Sequence[str], *, empty: str = "no results") -> int:
         """Write rows to standard output and return their count."""
         return emit_rows(rows, columns, self.output_format, empty=empty)
 
     def object(self, value: Row) -> None:
         """Write one object to standard output."""
         emit_object(value, self.output_format)
+
+    def export(
+        self, rows: Iterable[Sequence[Any]], columns: Sequence[str], output_format: Format | Literal["csv"]
+    ) -> None:
+        """Write rows of values to standard output, for commands that also offer CSV."""
+        from orderwright.application.files.csv_export import csv_chunks
+
+        if output_format == "csv":
+            sys.stdout.buffer.writelines(chunk.encode() for chunk in csv_chunks(columns, rows))
+        else:
+            emit_rows((dict(zip(columns, row, strict=True)) for row in rows), columns, output_format)
 
     def use_dev_simulator(self) -> None:
         """Use the simulator of a running `orderwright dev` if no gateway is configured."""
@@ -166,11 +175,10 @@ class Cli:
             self.loaded = settings.model_copy(update={"gateway_url": url}), origins
 
     @staticmethod
-    def echo(message: str) -> None:
-        """Write a message to standard error, with control characters escaped."""
-        from orderwright.application.diagnostics.logs import printable
-
-        sys.stderr.write("\n".join(printable(line) for line in message.split("\n")) + "\n")
+    def echo(*messages: str) -> None:
+        """Write each message to standard error, with control characters escaped."""
+        for message in messages:
+            sys.stderr.write("\n".join(cell(line) for line in message.split("\n")) + "\n")
 
 
 CommandFunction = Callable[..., int | None]

@@ -174,8 +174,7 @@ def _erase_again(cli: Cli, runtime: "Runtime", operator: "Operator", *, dry_run:
             "these orders are unfinished, and cannot ship without their personal data; cancel or settle them: "
             + ", ".join(result.unfinished_orders)
         )
-    for warning in warnings:
-        cli.echo(warning)
+    cli.echo(*warnings)
     return PARTIAL if result.kept_orders or result.has_plain_text else 0
 
 

@@ -85,7 +85,13 @@ def demo(  # noqa: PLR0913 - one argument per option
             return INTERRUPTED
         finally:
             run.close()
-    _report(cli, summary, directory, user_orders[0]["order_id"] if user_orders else "NW-10248")
+    if cli.output_format != "table":
+        cli.object(summary.as_json())
+    else:
+        _print_summary(summary)
+    for problem in summary.problems():
+        cli.echo(f"CHECK FAILED: {problem}")
+    cli.echo(_next_steps(directory, user_orders[0]["order_id"] if user_orders else "NW-10248"))
     return FAILED if summary.problems() else 0
 
 
@@ -104,16 +110,6 @@ def _read_orders(cli: Cli, path: Path, options: order_file_options.OrderFileOpti
     if report.stopped or not result.first_orders:
         raise typer.Exit(FAILED)
     return result.first_orders
-
-
-def _report(cli: Cli, summary: "Summary", directory: Path, example_id: str) -> None:
-    if cli.output_format != "table":
-        cli.object(summary.as_json())
-    else:
-        _print_summary(summary)
-    for problem in summary.problems():
-        cli.echo(f"CHECK FAILED: {problem}")
-    cli.echo(_next_steps(directory, example_id))
 
 
 def _print_summary(summary: "Summary") -> None:

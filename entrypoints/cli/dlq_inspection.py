@@ -5,6 +5,7 @@
 """
 
 import base64
+from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
@@ -19,8 +20,6 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
 
@@ -163,7 +162,7 @@ def build_filter(cli: Cli, terms: list[str] | None, state: "DeadLetterState | No
 
 def iter_dead_letters(
     manager: "DeadLetterManager", criteria: "Filter", limit: int | None, after: int, *, oldest: bool = False
-) -> "Iterator[DeadLetterRecord]":
+) -> Iterator["DeadLetterRecord"]:
     """Yield matching dead letters, fetching one page at a time to bound memory use."""
     remaining = limit
     while remaining is None or remaining > 0:

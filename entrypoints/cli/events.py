@@ -9,7 +9,7 @@ import typer
 
 from orderwright.domain.event import TimelineEvent
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.arguments import parse_id, parse_time_option
+from orderwright.entrypoints.cli.arguments import parse_id, parse_period
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.output import cell
@@ -62,14 +62,10 @@ def events(  # noqa: PLR0913 - one parameter per option
     if follow and until is not None:
         raise Usage("--follow and --until cannot be combined; remove one")
     with usage_errors():
-        matching = EventFilter(
-            types=type_names(name.strip() for names in types or () for name in names.split(",")),
-            order_id=None if order is None else parse_id(order, "--order"),
-            since=None if since is None else parse_time_option(cli, since, "--since"),
-            until=None if until is None else parse_time_option(cli, until, "--until", end_of_day=True),
-        )
-    if matching.since and matching.until and matching.since > matching.until:
-        raise Usage(f"--since {since} is later than --until {until}; swap them")
+        selected_types = type_names(name.strip() for names in types or () for name in names.split(","))
+    order_id = None if order is None else parse_id(order, "--order")
+    first, last = parse_period(cli, since, until)
+    matching = EventFilter(types=selected_types, order_id=order_id, since=first, until=last)
     with cli.runtime() as runtime:
         pages = read_pages(runtime.open_feed(), matching, after=after, follow=follow)
         with stopping() as stopper:

@@ -6,6 +6,7 @@ type.
 
 import json
 import sys
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -16,10 +17,9 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
+from orderwright.entrypoints.cli.output import cell
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
-
     from orderwright.application.conformance import CheckResult
 
 app = group("services", "Test a custom external service, such as a carrier, or print the API that it must implement.")
@@ -131,21 +131,19 @@ def _require_test_mode(mode: str, *, is_test: bool) -> None:
         )
 
 
-def _collect_states(results: "Iterable[CheckResult]", states: set[str]) -> "Iterator[CheckResult]":
+def _collect_states(results: Iterable["CheckResult"], states: set[str]) -> Iterator["CheckResult"]:
     for result in results:
         states.add(result.state)
         yield result
 
 
-def _print_results(results: "Iterable[CheckResult]") -> None:
+def _print_results(results: Iterable["CheckResult"]) -> None:
     """Print each result as it arrives, followed by its details."""
-    from orderwright.application.diagnostics.logs import printable
-
     for result in results:
         reasons = (
             {"expected": result.expected, "actual": result.came} if result.state == "fail" else {"reason": result.came}
         )
         lines = [f"{result.state:<6}{result.promise}"]
         lines += [f"      {name + ':':<10}{text}" for name, text in reasons.items() if text]
-        sys.stdout.write("".join(printable(line) + "\n" for line in lines))
+        sys.stdout.write("".join(cell(line) + "\n" for line in lines))
         sys.stdout.flush()

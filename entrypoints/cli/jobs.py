@@ -1,19 +1,17 @@
 """`orderwright jobs`: inspect the job queue and rebuild it from events."""
 
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 
 from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.process.core.jobs import JobRow
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.progress import progress
-
-if TYPE_CHECKING:
-    from orderwright.domain.process.core.jobs import JobRow
 
 app = group("jobs", "Inspect, audit and rebuild the job queue.")
 
@@ -37,7 +35,7 @@ def list_jobs(
         cli.echo(f"{limit} of {len(jobs)} jobs shown; increase --limit to show more")
 
 
-def job_row(job: "JobRow") -> dict[str, Any]:
+def job_row(job: JobRow) -> dict[str, Any]:
     """Convert a job to an output row."""
     key = job.key
     identity = {"order_id": decode_id(key.order_id), "step": key.step.value, "part": key.part, "ordinal": key.ordinal}

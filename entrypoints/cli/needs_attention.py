@@ -8,11 +8,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.process.core.attention_item import Condition
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.output import in_time_zone
+from orderwright.entrypoints.cli.output import cell, in_time_zone
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 if TYPE_CHECKING:
@@ -100,20 +102,15 @@ def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
 
 def print_items(cli: Cli, rows: list[dict[str, Any]]) -> None:
     """Print each item on several lines, because a table would truncate its commands."""
-    from orderwright.application.diagnostics.logs import printable
-    from orderwright.domain.event_summary_formatting import format_time
-
     for row in rows:
         since = f"since {format_time(row['since'])}" if row.get("since") else ""
         title = "  ".join(filter(None, [row.get("order_id"), row["item"], since]))
         texts = [in_time_zone(cli.settings.zone, text) for text in (title, f"{row['problem']}. {row['action']}")]
         lines = [*texts, *command_lines(row)]
-        print("\n  ".join(map(printable, lines)))
+        print("\n  ".join(map(cell, lines)))
 
 
 def command_lines(row: dict[str, Any]) -> list[str]:
     """Return the commands of an item's row, the recommended one first. A shell comment gives a command's condition."""
-    from orderwright.domain.process.core.attention_item import Condition
-
     conditions = {row["command"]: None} | {action["command"]: action["when"] for action in row["actions"]}
     return [f"{line}  # if {Condition(when).clause}" if when else line for line, when in conditions.items()]

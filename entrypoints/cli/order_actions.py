@@ -318,8 +318,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str) -> int:
     from orderwright.application.orders.commands import CancelOrder
 
     rows, warnings = read_cancellations(file)
-    for warning in warnings:
-        cli.echo(warning)
+    cli.echo(*warnings)
     if any(row.lines for row in rows) and not (cli.key or cli.dry_run):
         raise Usage(
             "--key is required when the CSV file lists individual order lines to cancel. Pass an "

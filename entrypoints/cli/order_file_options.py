@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC
+from io import FileIO
 from pathlib import Path
 from shutil import copyfileobj
 from tempfile import NamedTemporaryFile
@@ -17,8 +18,6 @@ from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 
 if TYPE_CHECKING:
-    from io import FileIO
-
     from orderwright.application.imports.order_file import OrderFile
 
 FromShop = Annotated[
@@ -99,7 +98,7 @@ class OrderFileOptions:
         return bool(path and is_table and not path.stat().st_size)
 
     @contextmanager
-    def open(self, cli: Cli, source: "Path | FileIO", *, demo: bool = False) -> "Iterator[OrderFile]":
+    def open(self, cli: Cli, source: Path | FileIO, *, demo: bool = False) -> "Iterator[OrderFile]":
         """Read the file and print what was assumed. If it is unusable, print the cause and exit.
 
         The demo reads none of the user's settings. It also imports fulfilled orders, which make up most exports.
@@ -136,7 +135,7 @@ class OrderFileOptions:
 
 
 @contextmanager
-def _temporary_copy(pipe: "FileIO") -> Iterator[Path]:
+def _temporary_copy(pipe: FileIO) -> Iterator[Path]:
     with NamedTemporaryFile(prefix="orderwright-input-") as copy:
         copyfileobj(pipe, copy)
         copy.flush()

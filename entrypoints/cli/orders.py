@@ -1,6 +1,6 @@
 """`orderwright orders list|show|timeline`: the read-only commands that inspect orders."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Annotated, Any
@@ -19,7 +19,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, comm
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items
-from orderwright.entrypoints.cli.output import in_time_zone
+from orderwright.entrypoints.cli.output import cell, in_time_zone
 
 if TYPE_CHECKING:
     from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
@@ -36,8 +36,6 @@ _OTHER_STATUSES = {
 _ADDRESS_FIELDS = ("company", "name", "street", "street2", "postal_code", "city", "region", "country")
 _PERSONAL_FIELDS = ("email", "phone", "ship_to", "bill_to", "note", "gift_message", "fields")
 _ORDER_FIELDS = ("service", "not_before", "ordered_at", "channel", "language", "tags", "fees", "settled")
-
-MoneyFormatter = Callable[[int], str]
 
 
 @command(app, "list", data=True)
@@ -127,8 +125,6 @@ def show(
     show_all: Annotated[bool, typer.Option("--all", help="also show empty fields, events and pending jobs")] = False,
 ) -> None:
     """Show what an order is waiting for, and its amounts, lines and parcels."""
-    from orderwright.application.diagnostics.logs import printable
-
     cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
         detail = runtime.queries.order_detail.get(parse_id(order_id, "ORDER"), personal_data=True, as_of=cutoff)
@@ -136,7 +132,7 @@ def show(
     if cli.output_format != "table":
         cli.object(order)
         return
-    print(printable(f"{order['order_id']}: {order['why']}"))
+    print(cell(f"{order['order_id']}: {order['why']}"))
     if order["attention"]:
         print("\nNEEDS ATTENTION")
         print_items(cli, order["attention"])
@@ -150,7 +146,7 @@ def show(
     formatted["paid_at_checkout"] = format_money(order["paid_at_checkout"], order["currency"])
     fields = {name: formatted[name] for name in _SHOWN_FIELDS if show_all or name == "status" or order[name]}
     placed = {**order["events"][0]["data"], "person": order["person"], "settled": order["settled"]}
-    cli.object(fields | format_details(placed, lambda amount: format_money(amount, order["currency"])))
+    cli.object(fields | _format_details(placed, order["currency"]))
     for title, key, columns in (*_SECTIONS, *_DETAIL_SECTIONS) if show_all else _SECTIONS:
         if formatted[key]:
             print(f"\n{title}")
@@ -268,12 +264,12 @@ def _format_amounts(order: dict[str, Any]) -> dict[str, Any]:
 
 
 def _hold_row(hold: "Hold") -> dict[str, Any]:
-    times = {"placed_at": hold.at, "until": hold.until}
     return {
         "name": hold.name,
         "reason": hold.reason.value,
         "by": hold.by,
-        **times,
+        "placed_at": hold.at,
+        "until": hold.until,
         "rule_reason": hold.rule_reason or None,
     }
 
@@ -321,28 +317,28 @@ def timeline(
     cli.rows(rows, ["position", "at", *storage, "type", "summary", "actor"])
 
 
-def format_details(placed: Mapping[str, Any], format_amount: MoneyFormatter) -> dict[str, Any]:
+def _format_details(placed: Mapping[str, Any], currency: str) -> dict[str, Any]:
     """Return the non-empty fields by name. `placed` is the decrypted data of the `OrderPlaced` event."""
     person = placed["person"]
     fields = {"person": person} if isinstance(person, str) else {name: person.get(name) for name in _PERSONAL_FIELDS}
     fields |= {name: placed.get(name) for name in _ORDER_FIELDS}
-    return {name: _format_value(value, format_amount) for name, value in fields.items() if value}
+    return {name: _format_value(value, currency) for name, value in fields.items() if value}
 
 
-def _format_value(value: Any, format_amount: MoneyFormatter) -> Any:  # noqa: ANN401 - whatever JSON holds
+def _format_value(value: Any, currency: str) -> Any:  # noqa: ANN401 - whatever JSON holds
     if isinstance(value, Mapping):
         if value.get("country") == NO_ADDRESS.country:
             return "no address"
         return ", ".join(str(value[name]) for name in _ADDRESS_FIELDS if value.get(name))
-    return ", ".join(_format_items(value, format_amount)) if isinstance(value, list) else value
+    return ", ".join(_format_items(value, currency)) if isinstance(value, list) else value
 
 
-def _format_items(values: list[Any], format_amount: MoneyFormatter) -> Iterator[str]:
+def _format_items(values: list[Any], currency: str) -> Iterator[str]:
     """Format list items: fees, external payments, custom fields or tags."""
     for value in values:
         match value:
             case {"amount": amount, **rest}:
-                yield f"{rest.get('name') or rest.get('by')} {format_amount(amount)}"
+                yield f"{rest.get('name') or rest.get('by')} {format_money(amount, currency)}"
             case [name, text]:
                 yield f"{name}: {text}"
             case _:

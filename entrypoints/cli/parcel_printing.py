@@ -3,7 +3,7 @@
 import sys
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -11,9 +11,6 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.parcels import app
-
-if TYPE_CHECKING:
-    from orderwright.application.shipping.batch_types import PrintBatch
 
 Orders = Annotated[
     list[str] | None,
@@ -89,21 +86,21 @@ def write_document(cli: Cli, content: bytes, media_type: str, file: Path | None,
     cli.echo(f"wrote {file}")
 
 
-def _build(cli: Cli, kind: str, orders: list[str], parcels: list[str], warehouse: str | None) -> "PrintBatch":
+def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
     from orderwright.application.shipping.batch_types import Selection
     from orderwright.entrypoints.bootstrap.web import api_backend
 
+    orders = options.orders or []
+    parcels = options.parcel or []
     if len(orders) == 1 and parcels and all(number.isdecimal() for number in parcels):
         orders, parcels = [], [f"{orders[0]}/{number}" for number in parcels]
-    selection = Selection(orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=warehouse)
+    selection = Selection(
+        orders=orders, parcels=parcels, pick_list=not (orders or parcels), warehouse=options.warehouse
+    )
     with cli.runtime() as runtime:
         print_batches = api_backend(runtime).print_batches()
         build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
-        return build(selection, actor=cli.actor)
-
-
-def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
-    batch = _build(cli, kind, options.orders or [], options.parcel or [], options.warehouse)
+        batch = build(selection, actor=cli.actor)
     for item in batch.skipped:
         cli.echo(f"skipped {item.order_id}{f'/{item.number}' if item.number else ''}: {item.reason}")
     if not batch.content:
@@ -112,8 +109,8 @@ def _save(cli: Cli, kind: str, options: PrintOptions) -> int:
         return REFUSED  # a script must not go on to print an older file
     write_document(cli, batch.content, batch.media_type, options.file, default_name=kind)
     if batch.forms_left_out:
-        parcels = ", ".join(batch.forms_left_out)
-        cli.echo(f"the file lacks the paper customs forms of {parcels}; print them with `orderwright parcels forms`")
+        left_out = ", ".join(batch.forms_left_out)
+        cli.echo(f"the file lacks the paper customs forms of {left_out}; print them with `orderwright parcels forms`")
     if batch.has_more:
         cli.echo(
             "the pick list has more parcels than fit in one batch; to print the rest, either pass the remaining "

@@ -149,8 +149,7 @@ def _ship_batch(cli: Cli, orders: list[str], file: Path | None, carrier: str) ->
     shipments = [Shipment(order_id=order_id, carrier=carrier) for order_id in dict.fromkeys(orders)]
     if file is not None:
         shipments, warnings = read_shipments(file, carrier)
-        for warning in warnings:
-            cli.echo(warning)
+        cli.echo(*warnings)
     effects = []
     with cli.runtime() as runtime:
         shipper = BatchShipper(handler=runtime.handler(dry_run=cli.dry_run), actor=cli.actor, key=cli.key)

@@ -4,6 +4,7 @@ Payments are compared with the payment gateway's ledger. Stock is compared with 
 physical stock count.
 """
 
+from collections.abc import Iterator, Mapping
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -22,8 +23,6 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.progress import progress
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
-
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import Difference
     from orderwright.entrypoints.bootstrap import Runtime
@@ -155,8 +154,7 @@ def reconcile(  # noqa: PLR0913 - one parameter per option
         cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
         if start:
             summary_lines.append(NOT_CHECKED.format(format_time(start)))
-        for line in summary_lines:
-            cli.echo(line)
+        cli.echo(*summary_lines)
     if differences.number > limit:
         cli.echo(f"{limit} of {differences.number} differences shown; --limit shows more")
     return FAILED if differences.number else 0
@@ -175,11 +173,11 @@ class _Scope(NamedTuple):
 class DifferenceCounter:
     """Counts all differences while yielding only the first ones."""
 
-    def __init__(self, differences: "Iterator[Difference]") -> None:
+    def __init__(self, differences: Iterator["Difference"]) -> None:
         self._differences = differences
         self.number = 0
 
-    def first(self, limit: int) -> "Iterator[Difference]":
+    def first(self, limit: int) -> Iterator["Difference"]:
         for difference in self._differences:
             self.number += 1
             if self.number <= limit:
@@ -200,7 +198,7 @@ def _period_start(cli: Cli, runtime: "Runtime", since: str, days: int | None) ->
     return start
 
 
-def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
+def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Choose the provider's API, its export or a ledger. A stock count needs none of them."""
     features = runtime.gateway.payment_features
     can_list = features.listing and not scope.statement
@@ -223,7 +221,7 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
     return _compare_ledger(runtime, scope, summary_lines)
 
 
-def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
+def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Yield payment differences, then append the totals to `summary_lines`."""
     query = runtime.queries.reconciliation
     hints = set[str]()  # a period reads the file more than once
@@ -250,7 +248,7 @@ def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str])
         summary_lines.append(line)
 
 
-def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> "Iterator[Difference]":
+def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     query = runtime.queries.reconciliation
     created = datetime.now(UTC) - timedelta(days=scope.days) if scope.days else None
     with progress("reading payments") as show:
@@ -261,8 +259,8 @@ def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str
 
 
 def _compare_export(
-    runtime: "Runtime", export: "Iterator[ExportedPayment]", since: datetime | None, summary_lines: list[str]
-) -> "Iterator[Difference]":
+    runtime: "Runtime", export: Iterator["ExportedPayment"], since: datetime | None, summary_lines: list[str]
+) -> Iterator["Difference"]:
 
     with progress("reading payments") as show:
         comparison = runtime.queries.reconciliation.export(export, show, skip_older_events=since is not None)
@@ -270,7 +268,7 @@ def _compare_export(
     summary_lines.append(f"{comparison.compared} payments of the export compared")
 
 
-def _suggest_sync(differences: "Iterator[Difference]", summary_lines: list[str]) -> "Iterator[Difference]":
+def _suggest_sync(differences: Iterator["Difference"], summary_lines: list[str]) -> Iterator["Difference"]:
     """Yield the differences with Stripe, then add the next step to `summary_lines` if any concerns an order."""
     found = False
     for difference in differences:
@@ -280,18 +278,17 @@ def _suggest_sync(differences: "Iterator[Difference]", summary_lines: list[str])
         summary_lines.append("to record changes made at Stripe, run: orderwright payments sync ORDER")
 
 
-def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":
+def _read_stock_count(cli: Cli, path: Path) -> Mapping[str, int]:
     from orderwright.application.reconcile.stock import read_count
 
     count = read_count(path)
-    for remark in count.warnings:
-        cli.echo(remark)
+    cli.echo(*count.warnings)
     return count.units
 
 
 def _compare_stock(
-    runtime: "Runtime", counted: "Mapping[str, int] | None", since: datetime | None
-) -> "Iterator[Difference]":
+    runtime: "Runtime", counted: Mapping[str, int] | None, since: datetime | None
+) -> Iterator["Difference"]:
 
     with progress("reading events") as show:
         yield from runtime.queries.reconciliation.stock(counted, since, show)

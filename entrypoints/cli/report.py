@@ -1,6 +1,5 @@
 """`orderwright report`: export payments, shipments or stock movements for a range of days."""
 
-import sys
 from datetime import UTC, datetime
 from typing import Annotated, Literal
 
@@ -57,20 +56,15 @@ def report(
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
     number of units that came from other warehouses, and `in_transit` those still on their way to this one.
     """
-    from orderwright.application.files.csv_export import csv_chunks
     from orderwright.application.reports import REPORTS
     from orderwright.application.reports.period import Period
 
     with usage_errors("--"):
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
-    cli.has_result, columns = True, REPORTS[name].columns
+    cli.has_result = True
     if as_json:
         output_format = "json"
     with cli.runtime() as runtime:
         rows = REPORTS[name].rows(runtime.queries.event_log, period)
-        if output_format == "csv":
-            sys.stdout.buffer.writelines(chunk.encode() for chunk in csv_chunks(columns, rows))
-        else:
-            cli.output_format = output_format
-            cli.rows((dict(zip(columns, row, strict=True)) for row in rows), columns)
+        cli.export(rows, REPORTS[name].columns, output_format)
     cli.echo(f"{name} from {period.first} to {period.last} ({period.zone})")

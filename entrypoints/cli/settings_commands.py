@@ -1,5 +1,6 @@
 """`orderwright settings`: view, change and roll back runtime settings. Changes take effect without a restart."""
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -11,8 +12,6 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from orderwright.application.ports.settings_store import Change
     from orderwright.application.settings.editor import Difference, Edit
 
@@ -261,7 +260,7 @@ def _setting_row(cli: Cli, name: str, value: object, change: "Change | None") ->
     return {"setting": name, "value": value, "origin": origin, **dict.fromkeys(LIST_COLUMNS[3:]), **set_by}
 
 
-def _history_row(cli: Cli, change: "Change", changed: "Sequence[Difference]") -> dict[str, Any]:
+def _history_row(cli: Cli, change: "Change", changed: Sequence["Difference"]) -> dict[str, Any]:
     from orderwright.application.settings.editor import format_differences
 
     description: object = format_differences(changed) if cli.output_format == "table" else _diff_rows(changed)
@@ -269,5 +268,5 @@ def _history_row(cli: Cli, change: "Change", changed: "Sequence[Difference]") ->
     return row if cli.output_format == "table" else {**row, "values": change.values}
 
 
-def _diff_rows(changed: "Sequence[Difference]") -> list[dict[str, Any]]:
+def _diff_rows(changed: Sequence["Difference"]) -> list[dict[str, Any]]:
     return [{"setting": entry.name, "before": entry.before, "after": entry.after} for entry in changed]

@@ -2,6 +2,7 @@
 
 import sys
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,8 +18,6 @@ from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.write_commands import DryRun
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from orderwright.application.shops.pass_report import Entry
 
 app = group("shops", "Connect a WooCommerce or Shopify shop: read its orders, and report parcels and stock to it.")
@@ -122,7 +121,7 @@ def disconnect(cli: Cli, shop: Shop) -> None:
     cli.echo(f"disconnected the shop {shop}")
 
 
-def _show(cli: Cli, entries: "Iterable[Entry]", prefix: str) -> int:
+def _show(cli: Cli, entries: Iterable["Entry"], prefix: str) -> int:
     counts = Counter[str]()
 
     def count(entry: "Entry") -> dict[str, object]:

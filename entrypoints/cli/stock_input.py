@@ -52,8 +52,7 @@ def read_rows(cli: Cli, table: "StockTable | CountFile", *arguments: object) -> 
     if table.warehouse:
         checked_warehouse(table.warehouse)
     rows = list(table)
-    for remark in table.warnings:
-        cli.echo(remark)
+    cli.echo(*table.warnings)
     for row in rows:
         checked_warehouse(row.warehouse, f"{row.location}: warehouse")
     return rows

@@ -11,6 +11,7 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
+from io import FileIO
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, BinaryIO
 
@@ -21,12 +22,11 @@ from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.order_file_options import OrderFileOptions
+from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.process_tuning import tune_gc
 
 if TYPE_CHECKING:
-    from io import FileIO
-
     from orderwright.application.imports.converted_batch import Preview
     from orderwright.application.imports.importer import Importer
     from orderwright.application.imports.order_file import OrderFile
@@ -138,7 +138,7 @@ def print_problems(cli: Cli, report: "SubmitReport", rejects: Path | None) -> No
 
 
 def _submit(
-    cli: Cli, source: "FileIO", export: "OrderFile | None", settings: "SubmitSettings", rejects: BinaryIO | None
+    cli: Cli, source: FileIO, export: "OrderFile | None", settings: "SubmitSettings", rejects: BinaryIO | None
 ) -> "SubmitReport":
     from orderwright.application.intake.parallel_submit import submit_parallel
     from orderwright.application.intake.submit_file import submit_lines
@@ -224,20 +224,18 @@ def _open_rejects(path: Path | None, source: str, export: "OrderFile | None") ->
         yield file
 
 
-def _size(source: "FileIO") -> int | None:
+def _size(source: FileIO) -> int | None:
     state = os.fstat(source.fileno())
     return state.st_size if stat.S_ISREG(state.st_mode) else None
 
 
 def _print_preview(cli: Cli, preview: "Preview", rejects: Path | None) -> None:
     """Print the result of a dry run."""
-    from orderwright.application.diagnostics.logs import printable
-
     report = preview.report
     print_problems(cli, report, rejects)
     if cli.output_format == "table":
         for order in preview.first_orders:
-            print(*map(printable, _describe(order)), "", sep="\n")
+            print(*map(cell, _describe(order)), "", sep="\n")
         print(_sentence(report, accepted="valid"))
         if preview.totals:
             print(f"Total: {', '.join(format_money(total, code) for code, total in preview.totals.items())}")
