@@ -56,10 +56,9 @@ def demo(  # noqa: PLR0913 - one argument per option
         raise Usage(
             f"the demo uses its own database and settings; remove --{(given or ['config'])[0].replace('_', '-')}"
         )
-    from orderwright.entrypoints.demo.custom_orders_demo import OrderFileDemo
     from orderwright.entrypoints.demo.data_directory import fresh_demo_directory
     from orderwright.entrypoints.demo.progress import Display, LiveDisplay
-    from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
+    from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options, OrderFileDemo
 
     if orders and payment_service == "stripe":
         raise Usage("--orders works only with the demo's default payment gateway; remove --payment-service")
@@ -75,9 +74,9 @@ def demo(  # noqa: PLR0913 - one argument per option
     display = LiveDisplay() if sys.stderr.isatty() else Display()
     with stopping() as stopper, fresh_demo_directory(directory), display:
         if user_orders:
-            run: DemoRun = OrderFileDemo(directory, options, display, stopper, user_orders)
+            run: DemoRun = OrderFileDemo(directory, options, display, stopper.wait, user_orders)
         else:
-            run = DemoRun(directory, options, display, stopper)
+            run = DemoRun(directory, options, display, stopper.wait)
         try:
             summary = run.execute()
         except Interrupted:
@@ -97,7 +96,7 @@ def demo(  # noqa: PLR0913 - one argument per option
 
 def _read_orders(cli: Cli, path: Path, options: order_file_options.OrderFileOptions) -> list[dict[str, Any]]:
     from orderwright.application.imports.converted_batch import preview
-    from orderwright.entrypoints.demo.custom_orders_demo import MAX_ORDERS
+    from orderwright.entrypoints.demo.run import MAX_ORDERS
 
     if not path.is_file():
         raise Usage("--orders needs a regular file, not a pipe")

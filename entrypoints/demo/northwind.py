@@ -41,12 +41,9 @@ _COUNTRIES = {
 
 def submissions() -> Iterator[dict[str, Any]]:
     """Yield the 830 orders as dictionaries."""
-    return map(_submission, _records("orders.jsonl"))
-
-
-def _records(name: str) -> Iterator[Any]:
-    with (files("orderwright.entrypoints.demo") / "data" / "northwind" / name).open("rb") as lines:
-        yield from map(orjson.loads, lines)
+    with (files("orderwright.entrypoints.demo") / "data" / "northwind" / "orders.jsonl").open("rb") as lines:
+        for line in lines:
+            yield _submission(orjson.loads(line))
 
 
 def _submission(order: Mapping[str, Any]) -> dict[str, Any]:
@@ -67,7 +64,7 @@ def _submission(order: Mapping[str, Any]) -> dict[str, Any]:
 def _line(line: Mapping[str, Any]) -> dict[str, Any]:
     price = Decimal(line["unit_price"]) * line["quantity"] * (1 - Decimal(line["discount"]))
     return {
-        "sku": _sku(line["product_id"]),
+        "sku": f"NW-{line['product_id']}",
         "name": line["product_name"],
         "quantity": line["quantity"],
         "amount": _cents(price),
@@ -85,10 +82,6 @@ def _ship_to(address: Mapping[str, Any]) -> dict[str, Any]:
         **optional,
         "country": country,
     }
-
-
-def _sku(product_id: int) -> str:
-    return f"NW-{product_id}"
 
 
 def _cents(amount: Decimal) -> int:

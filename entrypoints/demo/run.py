@@ -1,23 +1,29 @@
-"""Run the demo: start the processes, submit the orders and build the summary."""
+"""Run the demo: start the processes, submit the orders and build the summary.
+
+With `--orders`, the demo processes the user's own orders, with generated stock and fake external services.
+"""
 
 import json
 import os
 import threading
 import time
 from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol
-from urllib.error import URLError
+from typing import Any
 from urllib.request import urlopen
 
 import orjson
 
 from orderwright.application.intake.submit_file import SubmitSettings, submit_lines
+from orderwright.application.intake.submit_report import SubmitReport
 from orderwright.application.projections.order_stages import FINAL_STAGES
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
+from orderwright.application.shipping.commands import MarkCollected
+from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Unavailable
+from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import Runtime, processes
 from orderwright.entrypoints.demo import northwind, scenario, summary
 from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
@@ -29,12 +35,10 @@ POLL_INTERVAL_S = 0.25
 START_TIMEOUT_S = 60.0
 SECOND_DELIVERY_AFTER_S = 4.0
 TIMEOUT_S = 10.0
+MAX_ORDERS = 2_000
 
-
-class StopSignal(Protocol):
-    """A shutdown request flag."""
-
-    def wait(self, timeout_s: float) -> bool: ...
+WaitForStop = Callable[[float], bool]
+"""Wait for a shutdown request for up to this many seconds, and return whether one arrived."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,16 +61,15 @@ class DemoRun:
 
     behaviour = scenario.BEHAVIOUR
 
-    def __init__(self, directory: Path, options: Options, display: Display, stop: StopSignal) -> None:
+    def __init__(self, directory: Path, options: Options, display: Display, wait_for_stop: WaitForStop) -> None:
         self._directory = directory
         self._options = options
         self._display = display
-        self._stop = stop
+        self._wait_for_stop = wait_for_stop
         self._resources = ExitStack()
         self._checkout = self._resources.enter_context(Checkout()) if options.stripe else None
         orders = northwind.submissions()
         self._orders = [self._checkout.with_saved_card(order) if self._checkout else order for order in orders]
-        self._lines = [orjson.dumps(order) for order in self._orders]
         self._failure: str | None = None
 
     def close(self) -> None:
@@ -125,33 +128,34 @@ class DemoRun:
 
     def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
-            self._submit(runtime, users)
-            if not self._stop.wait(SECOND_DELIVERY_AFTER_S):
+            self._submit_and_change(runtime, users)
+            if not self._wait_for_stop(SECOND_DELIVERY_AFTER_S):
                 waiting = runtime.queries.orders.counts()["backordered"]
                 units = users.deliver(scenario.second_delivery(self._orders), 2)
                 self._display.echo(f"restocked {units:,} units; {waiting} orders were backordered")
         except OrderwrightError as error:
             self._failure = f"the simulated shop failed: {error}"
 
-    def _submit(self, runtime: Runtime, users: SimulatedUsers) -> None:
+    def _submit_and_change(self, runtime: Runtime, users: SimulatedUsers) -> None:
         """Submit all orders, and cancel or edit a few immediately on behalf of their customers."""
         to_cancel = [order["order_id"] for index, order in enumerate(self._orders) if scenario.customer_cancels(index)]
         cancelled: set[str] = set()
 
-        def cancel_submitted(read: int) -> None:
+        def cancel_submitted(report: SubmitReport) -> None:
+            read = report.read
             due = [order_id for order_id in to_cancel[: read // scenario.CANCEL_EVERY] if order_id not in cancelled]
             cancelled.update(due)
             users.cancel_orders(due)
             users.edit_orders(self._orders[:read])
 
-        report = submit_lines(
-            iter(self._lines),
-            processes.intake(runtime, "demo"),
-            SubmitSettings(rate=self._options.rate, batch=50),
-            on_progress=lambda report: cancel_submitted(report.read),
-        )
-        if report.accepted != len(self._lines):
-            self._failure = f"only {report.accepted} of {len(self._lines)} orders were accepted"
+        self._submit(runtime, on_progress=cancel_submitted)
+
+    def _submit(self, runtime: Runtime, on_progress: Callable[[SubmitReport], None] | None = None) -> None:
+        settings = SubmitSettings(rate=self._options.rate, batch=50)
+        intake = processes.intake(runtime, "demo")
+        report = submit_lines(map(orjson.dumps, self._orders), intake, settings, on_progress=on_progress)
+        if report.accepted != len(self._orders):
+            self._failure = f"only {report.accepted} of {len(self._orders)} orders were accepted"
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
         """Simulate user actions until all orders have finished, refunds are paid and the pipeline is idle."""
@@ -165,14 +169,14 @@ class DemoRun:
                 if self._shop_thread.is_alive():
                     continue
                 users.restock_backorders()
-                if snapshot.ended == snapshot.orders and is_idle(runtime):
+                if snapshot.ended == snapshot.orders and _is_idle(runtime):
                     if after_sales_done:
                         return
                     users.handle_after_sales(order["order_id"] for order in self._orders)
                     after_sales_done = True
 
     def _pause(self, duration_s: float) -> None:
-        if self._stop.wait(duration_s):
+        if self._wait_for_stop(duration_s):
             raise Interrupted("the demo was stopped")
 
     def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> ProgressSnapshot:
@@ -193,7 +197,7 @@ class DemoRun:
         status_counts = Counter[tuple[str, str, str]]()
         for total in totals:  # each currency has its own totals
             status_counts[total.outcome or "open", total.payment, total.fulfillment] += total.orders
-        ledger = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
+        ledger = _ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
         return summary.Summary(
             orders=len(self._orders) + users.replacement_orders(),
             ended=sum(total.orders for total in totals if total.outcome),
@@ -210,12 +214,71 @@ class DemoRun:
         )
 
 
-def is_idle(runtime: Runtime) -> bool:
+class OrderFileDemo(DemoRun):
+    """A demo of the user's orders. Fake services drop responses, but no order is declined, cancelled or refunded."""
+
+    behaviour = json.dumps({k: v for k, v in json.loads(scenario.BEHAVIOUR).items() if not k.endswith("_share")})
+
+    def __init__(
+        self,
+        directory: Path,
+        options: Options,
+        display: Display,
+        wait_for_stop: WaitForStop,
+        orders: Sequence[Mapping[str, Any]],
+    ) -> None:
+        super().__init__(directory, options, display, wait_for_stop)
+        self._orders = list({order["order_id"]: _for_simulator(order) for order in orders}.values())
+
+    def _stock_warehouses(self, users: SimulatedUsers) -> None:
+        demand = Counter[tuple[str, str]]()
+        for order in self._orders:
+            for line in order["lines"]:
+                if not line.get("digital"):
+                    demand[scenario.ROTTERDAM, encode_id(line["sku"])] += line["quantity"]
+        self._display.echo(
+            f"created sample stock for your orders: {users.deliver(demand, 1):,} units of {len(demand)} SKUs"
+        )
+
+    def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
+        try:
+            self._submit(runtime)
+        except OrderwrightError as error:
+            self._failure = f"the orders could not be submitted: {error}"
+
+    def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
+        while (seconds := time.monotonic() - started_at) < self._options.timeout_s and self._failure is None:
+            self._pause(POLL_INTERVAL_S)
+            with suppress(StoreUnavailable):
+                stages = runtime.queries.orders.counts()
+                ended, count = sum(stages.get(stage, 0) for stage in FINAL_STAGES), len(self._supervisor.pids()) + 1
+                self._display.update(
+                    ProgressSnapshot(
+                        seconds=seconds, orders=len(self._orders), ended=ended, stages=stages, processes=count
+                    )
+                )
+                users.review_holds()
+                _collect_pickups(runtime)
+                if ended == len(self._orders) and _is_idle(runtime):
+                    return
+
+
+def _is_idle(runtime: Runtime) -> bool:
     """Return whether no jobs are pending and all read models have caught up."""
     jobs = runtime.queries.jobs.counts()
     return not (jobs.due + jobs.later + jobs.running) and all(
         not projection.lag_events for projection in runtime.queries.projection_status()
     )
+
+
+def _ledger_summary(url: str) -> dict[str, Any]:
+    """Return the totals and counts of all operations that the simulator performed."""
+    try:
+        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as response:  # noqa: S310 - our own http:// address
+            summary: dict[str, Any] = json.load(response)
+            return summary
+    except OSError as error:
+        raise Unavailable(f"cannot reach the simulator: {error}") from None
 
 
 def _environment(directory: Path) -> dict[str, str]:
@@ -225,11 +288,14 @@ def _environment(directory: Path) -> dict[str, str]:
     return {**inherited, "ORDERWRIGHT_CONFIG": str((directory / "orderwright.toml").resolve())}
 
 
-def ledger_summary(url: str) -> dict[str, Any]:
-    """Return the totals and counts of all operations that the simulator performed."""
-    try:
-        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as response:  # noqa: S310 - our own http:// address
-            summary: dict[str, Any] = json.load(response)
-            return summary
-    except (URLError, OSError) as error:
-        raise Unavailable(f"cannot reach the simulator: {error}") from None
+def _for_simulator(order: Mapping[str, Any]) -> dict[str, Any]:
+    """Replace a real payment token, and remove what would make the order wait: a preorder date or the user's store."""
+    kept = {name: value for name, value in order.items() if name not in {"not_before", "pickup_at"}}
+    return kept | ({"payment": {"token": "tok_demo"}} if "payment" in order else {})
+
+
+def _collect_pickups(runtime: Runtime) -> None:
+    for entry in runtime.queries.pick_list.waiting():
+        if entry.pickup:
+            with suppress(CommandRefused):
+                runtime.handler().execute(MarkCollected(entry.order_id, parcel=entry.parcel), actor="clerk")
