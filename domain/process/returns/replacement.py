@@ -22,7 +22,7 @@ from orderwright.domain.order.editing import with_names
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.shipping.label_requests import shipped_parcel_details
+from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 from orderwright.domain.streams import returns_stream

@@ -8,7 +8,7 @@ from orderwright.domain.process.core.context import Changes, Context, StepResult
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import external_call, unexpected_response
-from orderwright.domain.process.shipping.label_requests import label_request
+from orderwright.domain.process.shipping.parcels import label_request
 from orderwright.domain.streams import returns_stream
 
 
