@@ -6,11 +6,10 @@ The checks call a service the way the pipeline does. Both `orderwright services 
 from collections.abc import Mapping, Sequence
 
 from orderwright.application.conformance.carrier import CARRIER
-from orderwright.application.conformance.check import Check, CheckResult, run_checks
+from orderwright.application.conformance.check import Check, CheckResult, CheckRunner, run_checks
 from orderwright.application.conformance.email_service import MAIL
 from orderwright.application.conformance.payment import PAYMENT
 from orderwright.application.conformance.risk import RISK
-from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, ServiceUnderTest
 from orderwright.application.conformance.warehouse import WAREHOUSE
 
 CHECKS: Mapping[str, Sequence[Check]] = {
@@ -22,4 +21,4 @@ CHECKS: Mapping[str, Sequence[Check]] = {
 }
 """The checks for each service, keyed by its name in the settings."""
 
-__all__ = ["CHECKS", "Check", "CheckFailed", "CheckResult", "CheckRunner", "ServiceUnderTest", "run_checks"]
+__all__ = ["CHECKS", "Check", "CheckResult", "CheckRunner", "run_checks"]

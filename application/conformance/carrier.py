@@ -4,13 +4,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import (
-    Check,
-    authentication_check,
-    idempotency_check,
-    status_lookup_check,
-)
-from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.shipping import ParcelItem
@@ -136,10 +130,10 @@ def allowed_rates_check(unmatched_rates: Callable[[outside.BuyLabel], tuple[list
 
 CARRIER = (
     Check("A label can be purchased", _check_purchase),
-    idempotency_check("Label purchases are idempotent", _label_request),
+    Check.idempotency("Label purchases are idempotent", _label_request),
     Check("Each parcel gets a unique tracking number", _check_unique_tracking),
     Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
-    status_lookup_check(_label_request),
+    Check.status_lookup(_label_request),
     Check("A return label can be purchased, and the purchase is idempotent", _check_return_label),
     Check("An unused label can be refunded, and the refund is idempotent", _check_refund),
     Check("A parcel can be tracked after handover", _check_tracking),
@@ -147,5 +141,5 @@ CARRIER = (
     Check("A parcel with a refunded label is rejected", _check_handover_after_refund),
     Check("The label of a shipped parcel cannot be refunded", _check_refund_after_handover),
     Check("Tracking an unknown parcel is an error", _check_unknown_parcel),
-    authentication_check(_label_request),
+    Check.authentication(_label_request),
 )

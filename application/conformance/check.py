@@ -1,13 +1,190 @@
-"""Define and run conformance checks, which test that an external service behaves as the pipeline requires."""
+"""Define and run conformance checks, which test that an external service behaves as the pipeline requires.
 
+A check uses a `CheckRunner` to send test requests to the service and to assert on its responses. Its result describes
+those responses as text for the report of `orderwright services check`.
+"""
+
+import time
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from typing import Literal
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from typing import Literal, Protocol, Self, TypeVar
+from uuid import uuid4
 
-from orderwright.application.conformance.formatting import describe
-from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
-from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Transient, Unavailable
-from orderwright.domain.outside import Request
+from msgspec import Struct, structs
+
+from orderwright.domain import outside
+from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
+from orderwright.domain.personal import Person
+from orderwright.domain.values import Address, Money, Units
+
+A = TypeVar("A", bound=Struct)
+
+MIN_DELAY_S, MAX_DELAY_S = 0.01, 5.0
+TEST_ADDRESS = Address(
+    name="Ada Lovelace", street="12 St James's Square", city="London", country="GB", postal_code="SW1Y 4LB"
+)
+_RESULTS: dict[type[Struct], str] = {
+    outside.RiskVerdict: "assessed",
+    outside.PaymentAuthorized: "authorized",
+    outside.PaymentDeclined: "declined",
+    outside.PaymentCaptured: "captured",
+    outside.PaymentVoided: "voided",
+    outside.PaymentRefunded: "refunded",
+    outside.LabelBought: "bought",
+    outside.LabelRefunded: "refunded",
+    outside.ParcelAccepted: "accepted",
+    outside.PickAccepted: "accepted",
+    outside.PickShort: "short",
+    outside.PickStoodDown: "stood_down",
+    outside.CustomerNotified: "sent",
+    outside.Refused: "refused",
+    outside.Pending: "pending",
+}
+
+
+class ServiceUnderTest(Protocol):
+    """The service under test, accessed through its adapter."""
+
+    def call(self, request: outside.Request, *, inquire_first: bool) -> outside.Answer: ...
+
+    def inquire(self, request: outside.Request) -> outside.Answer | None: ...
+
+
+class CheckFailed(Exception):
+    """Raised when the actual outcome differs from the expected one."""
+
+    def __init__(self, expected: str, actual: object) -> None:
+        self.expected = expected
+        self.actual = describe(actual)
+        super().__init__(f"expected {self.expected}, got {self.actual}")
+
+
+class CheckSkipped(Exception):
+    """Raised when a check does not apply to this configuration. The message gives the reason."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRunner:
+    """Test data and assertion helpers for conformance checks.
+
+    Attributes:
+        unauthorized_service: The same service, called with an invalid bearer token.
+        token: A payment token that the gateway accepts.
+        declined: A payment token that the gateway declines.
+        sku: A SKU that the warehouse has in stock.
+        one_capture: Whether the settings allow only one capture per authorization.
+        hands_over: Whether the settings make the pipeline hand parcels over to the carrier.
+        warehouse: The sender of labels, and the warehouse of picks.
+        buys_labels: Whether that warehouse buys its labels.
+        ship_to: The address of the test customer.
+        timeout_s: The maximum time to wait for a final response.
+    """
+
+    service: ServiceUnderTest
+    unauthorized_service: ServiceUnderTest | None = None
+    token: str = "tok_visa"  # noqa: S105 - a test card token
+    declined: str = ""
+    currency: str = "EUR"
+    sku: str = "CHECK"
+    email: str = ""
+    one_capture: bool = False
+    hands_over: bool = True
+    warehouse: str = "MAIN"
+    ship_to: Address = TEST_ADDRESS
+    timeout_s: float = 30.0
+    sleep: Callable[[float], object] = field(default=time.sleep)
+    buys_labels: bool = False
+
+    def new_order_id(self) -> str:
+        """Return a new, unique order ID."""
+        return f"check-{uuid4().hex}"
+
+    def money(self, amount: int) -> Money:
+        return Money(amount=amount, currency=self.currency)
+
+    def person(self) -> Person:
+        return Person(customer_id="check", email=self.email, ship_to=self.ship_to)
+
+    def send(self, request: outside.Request) -> outside.Answer:
+        """Send a request and return its final response. Raise `CheckFailed` if the service returns an error."""
+        try:
+            return self._await_final_response(request)
+        except Unavailable:
+            raise
+        except (Poison, Transient) as error:
+            raise CheckFailed("a valid response", error) from error
+
+    def expect(self, request: outside.Request, response_type: type[A]) -> A:
+        """Assert that the response has the given type, and return it."""
+        response = self.send(request)
+        if not isinstance(response, response_type):
+            raise CheckFailed(_RESULTS.get(response_type) or "a response type that matches the request", response)
+        return response
+
+    def expect_same(self, request: outside.Request, first: outside.Answer) -> None:
+        """Assert that repeating the request returns the first response."""
+        if (repeated := self.send(request)) != first:
+            raise CheckFailed(f"the same response again, {describe(first)}", repeated)
+
+    def expect_known(self, request: outside.Request, first: outside.Answer) -> None:
+        """Assert that a status lookup returns the first response."""
+        if (recorded := self.service.inquire(request)) != first:
+            raise CheckFailed(f"the original response, {describe(first)}", recorded)
+
+    def expect_unknown(self, request: outside.Request) -> None:
+        """Assert that a status lookup reports the idempotency key as unknown."""
+        if (recorded := self.service.inquire(request)) is not None:
+            raise CheckFailed("an unknown-key response (404 unknown_key, or None)", recorded)
+
+    def expect_refused(self, request: outside.Request, reason: str) -> None:
+        """Assert that the response is `Refused`. The pipeline can continue from that, but not from an error."""
+        if not isinstance(response := self.send(request), outside.Refused):
+            raise CheckFailed(f"refused, because {reason}", response)
+
+    def expect_failure(self, request: outside.Request, reason: str) -> None:
+        """Assert that an invalid request fails. The pipeline never sends one, so a permanent error also passes."""
+        try:
+            response = self._await_final_response(request)
+        except Poison:
+            return
+        if not isinstance(response, outside.Refused):
+            raise CheckFailed(f"refused or an error, because {reason}", response)
+
+    def expect_key_conflict(self, request: outside.Request) -> None:
+        """Assert that reusing an idempotency key for a different request raises a permanent error."""
+        try:
+            response = self._await_final_response(request)
+        except Poison:
+            return
+        raise CheckFailed("an error, because the idempotency key was reused (409 key_reused, or Incident)", response)
+
+    def _await_final_response(self, request: outside.Request) -> outside.Answer:
+        """Poll until the response is no longer pending. Raise `CheckFailed` on timeout; adapter errors propagate."""
+        deadline = time.monotonic() + self.timeout_s
+        response = self._send_with_backoff(request, deadline)
+        while isinstance(response, outside.Pending):
+            self._wait(response.after / timedelta(seconds=1), deadline, response)
+            response = self.service.inquire(request) or self._send_with_backoff(request, deadline)
+        return response
+
+    def _send_with_backoff(self, request: outside.Request, deadline: float) -> outside.Answer:
+        """Send the request, retrying while the service is rate limiting."""
+        while True:
+            try:
+                return self.service.call(request, inquire_first=False)
+            except RateLimited as error:
+                self._wait(error.retry_after_s or 1.0, deadline, error)
+
+    def _wait(self, delay_s: float, deadline: float, last_outcome: object) -> None:
+        delay_s = min(max(delay_s, MIN_DELAY_S), MAX_DELAY_S)
+        if time.monotonic() + delay_s > deadline:
+            raise CheckFailed(f"a final response within {self.timeout_s:g} s", last_outcome)
+        self.sleep(delay_s)
+
+
+RequestFactory = Callable[[CheckRunner], outside.Request]
+"""Builds a request with a new idempotency key on every call."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,6 +193,46 @@ class Check:
 
     description: str
     run: Callable[[CheckRunner], object]
+
+    @classmethod
+    def idempotency(cls, description: str, make_request: RequestFactory) -> Self:
+        """Build a check that repeating a request returns the original response."""
+
+        def run(runner: CheckRunner) -> None:
+            request = make_request(runner)
+            first = runner.send(request)
+            for _ in range(2):
+                runner.expect_same(request, first)
+
+        return cls(description, run)
+
+    @classmethod
+    def status_lookup(cls, make_request: RequestFactory) -> Self:
+        """Build a check that a lost response can be recovered by its idempotency key."""
+
+        def run(runner: CheckRunner) -> None:
+            request = make_request(runner)
+            runner.expect_unknown(request)
+            runner.expect_known(request, runner.send(request))
+
+        return cls("A status lookup returns the original response, or reports an unknown key", run)
+
+    @classmethod
+    def authentication(cls, make_request: RequestFactory) -> Self:
+        """Build a check that the service verifies the bearer token."""
+
+        def run(runner: CheckRunner) -> None:
+            if runner.unauthorized_service is None:
+                raise CheckSkipped("applies only to HTTP services, and only if service_token is set")
+            try:
+                response = runner.unauthorized_service.call(make_request(runner), inquire_first=False)
+            except (Unavailable, OutcomeUnknown):
+                raise
+            except Transient:
+                return
+            raise CheckFailed("an error (401), because the token was invalid", response)
+
+        return cls("Requests with an invalid token are rejected", run)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,6 +263,19 @@ def run_checks(checks: Sequence[Check], runner: CheckRunner) -> Iterator[CheckRe
             yield _run_check(check, runner)
 
 
+def describe(outcome: object) -> str:
+    """Describe a response, an exception or any other value in one line."""
+    if outcome is None:
+        return "unknown idempotency key"
+    if isinstance(outcome, BaseException):
+        return f"{type(outcome).__name__}: {outcome}"
+    if isinstance(outcome, str) or not isinstance(outcome, Struct):
+        return str(outcome)
+    fields = {name: value for name, value in structs.asdict(outcome).items() if value not in ("", (), False, None)}
+    result = _RESULTS.get(type(outcome)) or fields.pop("status", type(outcome).__name__)
+    return f"{result} ({', '.join(f'{name} {_format_value(value)}' for name, value in fields.items())})"
+
+
 def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     try:
         check.run(runner)
@@ -60,47 +290,17 @@ def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     return CheckResult(state="ok", promise=check.description)
 
 
-# --- checks that all service types share ---
-
-RequestFactory = Callable[[CheckRunner], Request]
-"""Builds a request with a new idempotency key on every call."""
-
-
-def idempotency_check(description: str, make_request: RequestFactory) -> Check:
-    """Build a check that repeating a request returns the original response."""
-
-    def run(runner: CheckRunner) -> None:
-        request = make_request(runner)
-        first = runner.send(request)
-        for _ in range(2):
-            runner.expect_same(request, first)
-
-    return Check(description, run)
-
-
-def status_lookup_check(make_request: RequestFactory) -> Check:
-    """Build a check that a lost response can be recovered by its idempotency key."""
-
-    def run(runner: CheckRunner) -> None:
-        request = make_request(runner)
-        runner.expect_unknown(request)
-        runner.expect_known(request, runner.send(request))
-
-    return Check("A status lookup returns the original response, or reports an unknown key", run)
-
-
-def authentication_check(make_request: RequestFactory) -> Check:
-    """Build a check that the service verifies the bearer token."""
-
-    def run(runner: CheckRunner) -> None:
-        if runner.unauthorized_service is None:
-            raise CheckSkipped("applies only to HTTP services, and only if service_token is set")
-        try:
-            response = runner.unauthorized_service.call(make_request(runner), inquire_first=False)
-        except (Unavailable, OutcomeUnknown):
-            raise
-        except Transient:
-            return
-        raise CheckFailed("an error (401), because the token was invalid", response)
-
-    return Check("Requests with an invalid token are rejected", run)
+def _format_value(value: object) -> str:
+    match value:
+        case Money():
+            return f"{value.amount} {value.currency}"
+        case datetime():
+            return value.isoformat(timespec="seconds")
+        case timedelta():
+            return f"{value.total_seconds():g} s"
+        case tuple():
+            return " and ".join(map(_format_value, value))
+        case Units():
+            return f"{value.quantity} x {value.sku}"
+        case _:
+            return str(value)

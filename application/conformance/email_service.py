@@ -1,7 +1,6 @@
 """Conformance checks for customer notification (email) services."""
 
-from orderwright.application.conformance.check import Check, authentication_check, idempotency_check
-from orderwright.application.conformance.service_assertions import CheckRunner
+from orderwright.application.conformance.check import Check, CheckRunner
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer
 
 
@@ -22,6 +21,6 @@ def _check_send(runner: CheckRunner) -> None:
 
 MAIL = (
     Check("An email can be sent", _check_send),
-    idempotency_check("Sending an email is idempotent", _email_request),
-    authentication_check(_email_request),
+    Check.idempotency("Sending an email is idempotent", _email_request),
+    Check.authentication(_email_request),
 )

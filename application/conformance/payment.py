@@ -5,14 +5,7 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import (
-    Check,
-    authentication_check,
-    idempotency_check,
-    status_lookup_check,
-)
-from orderwright.application.conformance.formatting import describe
-from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner, CheckSkipped
+from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner, CheckSkipped, describe
 from orderwright.domain import outside
 from orderwright.domain.errors import Transient, Unavailable
 
@@ -186,7 +179,7 @@ def _check_invalid_references(runner: CheckRunner) -> None:
 PAYMENT = (
     Check("A payment can be authorized", _authorize),
     Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
-    idempotency_check("Authorizations are idempotent", _authorize_request),
+    Check.idempotency("Authorizations are idempotent", _authorize_request),
     Check("A declined payment is a regular response and is returned again on retry", _check_decline),
     Check("Captures are idempotent", _check_idempotent_capture),
     Check("Concurrent requests with one idempotency key get the same response", _check_concurrent_captures),
@@ -197,7 +190,7 @@ PAYMENT = (
     Check("Refunds cannot exceed the captured amount", _check_refund_limit),
     Check("Reusing an idempotency key with a different amount is an error", _check_key_reuse),
     Check("Captures and refunds with an unknown or mismatched authorization are rejected", _check_invalid_references),
-    status_lookup_check(_authorize_request),
+    Check.status_lookup(_authorize_request),
     Check("Status lookups work for captures, refunds and voids", _check_status_lookups),
-    authentication_check(_authorize_request),
+    Check.authentication(_authorize_request),
 )

@@ -1,7 +1,6 @@
 """Conformance checks for fraud risk services."""
 
-from orderwright.application.conformance.check import Check, authentication_check, idempotency_check
-from orderwright.application.conformance.service_assertions import CheckRunner
+from orderwright.application.conformance.check import Check, CheckRunner
 from orderwright.domain.outside import AssessRisk, RiskVerdict
 
 
@@ -16,6 +15,6 @@ def _check_assessment(runner: CheckRunner) -> None:
 
 RISK = (
     Check("An order can be assessed", _check_assessment),
-    idempotency_check("Risk assessments are idempotent", _assessment_request),
-    authentication_check(_assessment_request),
+    Check.idempotency("Risk assessments are idempotent", _assessment_request),
+    Check.authentication(_assessment_request),
 )

@@ -7,13 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 from msgspec.structs import replace
 
-from orderwright.application.conformance.check import (
-    Check,
-    authentication_check,
-    idempotency_check,
-    status_lookup_check,
-)
-from orderwright.application.conformance.service_assertions import CheckFailed, CheckRunner
+from orderwright.application.conformance.check import Check, CheckFailed, CheckRunner
 from orderwright.domain import outside
 from orderwright.domain.values import Units
 
@@ -71,11 +65,11 @@ def _check_unknown_pick(runner: CheckRunner) -> None:
 
 WAREHOUSE = (
     Check("A pick request is accepted", _create_pick),
-    idempotency_check("Pick requests are idempotent", _pick_request),
+    Check.idempotency("Pick requests are idempotent", _pick_request),
     Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
-    status_lookup_check(_pick_request),
+    Check.status_lookup(_pick_request),
     Check("The status of a pick can be queried", _check_status),
     Check("A pick can be cancelled unless the parcel has shipped", _check_cancellation),
     Check("An unknown pick cannot be cancelled", _check_unknown_pick),
-    authentication_check(_pick_request),
+    Check.authentication(_pick_request),
 )

@@ -68,7 +68,7 @@ def check(  # noqa: PLR0913 - one parameter per option
     """
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
     from orderwright.application.conformance.carrier import allowed_rates_check
-    from orderwright.application.conformance.service_assertions import TEST_ADDRESS
+    from orderwright.application.conformance.check import TEST_ADDRESS
 
     if warehouse and (name != "warehouse" or service):
         raise Usage("--warehouse selects a warehouse service from the settings; use `services check warehouse` alone")
