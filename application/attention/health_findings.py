@@ -52,7 +52,7 @@ CHECKS_BY_KIND: Mapping[Kind, HealthCheck] = {
 def run_checks(query: AttentionQuery) -> Iterator[Finding]:
     """Yield findings that list the newest problems of each kind and say how to fix the first one.
 
-    Stalled orders are left out, because `doctor.stalled_allocation` already reports them.
+    Stalled orders are left out, because `doctor.job_queue` already reports them.
     """
     counts = query.counts()
     for kind, check in CHECKS_BY_KIND.items():

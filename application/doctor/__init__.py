@@ -6,12 +6,9 @@ A check is skipped if one that it depends on has failed, so that each cause is r
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 
-from orderwright.application.doctor import etcd as coordination
-from orderwright.application.doctor import installation
+from orderwright.application.doctor import etcd, installation
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import OrderwrightError
-
-__all__ = ["Checks", "Finding", "examine"]
 
 Check = Callable[[], Iterable[Finding]]
 _FIXES = {  # the remedy if a check raises an error
@@ -51,7 +48,7 @@ def examine(checks: Checks) -> Iterator[Finding]:
         yield from checks.services()
     cluster = list(_run_check("etcd", checks.etcd))
     yield from cluster
-    has_quorum = not any(finding.state == "fail" and finding.check == coordination.CHECK for finding in cluster)
+    has_quorum = not any(finding.state == "fail" and finding.check == etcd.CHECK for finding in cluster)
     server = list(_run_check("database", checks.database))
     yield from server
     if any(finding.state == "fail" and finding.check == "database" for finding in server):

@@ -15,14 +15,10 @@ DOCS = "docs/operations/cluster.md"
 MEGABYTE = 1024 * 1024
 
 
-def examine(cluster: ClusterStatus | None) -> Iterator[Finding]:
-    """Check the cluster. Yields nothing if leases and settings are stored in PostgreSQL."""
-    if cluster is not None:
-        yield from check_cluster(cluster)
-
-
-def check_cluster(cluster: ClusterStatus) -> Iterator[Finding]:
-    """Check the quorum first, then consistency between members, then alarms."""
+def check_cluster(cluster: ClusterStatus | None) -> Iterator[Finding]:
+    """Check the quorum, the members' consistency and the alarms. Yields nothing if the installation has no etcd."""
+    if cluster is None:
+        return
     unreachable = [member for member in cluster.members if member.error]
     if cluster.quorum_error:
         why = f"{_reachability(cluster)}, no quorum: {cluster.quorum_error}"
@@ -89,33 +85,27 @@ def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
         yield Finding.fail("etcd alarms", why, fix=f"list the alarms with `etcdctl alarm list`, then see {DOCS}")
 
 
-def epochs(status: EpochStatus | None) -> Iterator[Finding]:
-    """Check that this cluster issued the fencing tokens (epochs) recorded in PostgreSQL. Requires the schema."""
-    if status is not None:
-        yield check_epochs(status)
+def check_epochs(status: EpochStatus | None) -> Iterator[Finding]:
+    """Check that this cluster issued the fencing tokens (epochs) recorded in PostgreSQL. Requires the schema.
 
-
-def check_epochs(status: EpochStatus) -> Finding:
-    """Detect a wiped or rolled-back cluster.
-
-    Leases recover automatically, because a process whose token is rejected raises the epoch base. Settings changes are
-    lost.
+    If not, it was wiped or rolled back. Leases recover automatically, because a process whose token is rejected raises
+    the epoch base. Settings changes are lost.
     """
-    if status.reached is None and status.fenced:
-        return _rolled_back("the etcd cluster has not issued any lease", status)
-    if status.reached is not None and status.reached < status.fenced:
-        return _rolled_back(f"the cluster is at epoch {status.reached}", status)
-    return Finding.ok(
-        "etcd epochs",
-        "etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
-        f"highest epoch recorded in PostgreSQL ({status.fenced})",
-    )
-
-
-def _rolled_back(detail: str, status: EpochStatus) -> Finding:
+    if status is None:
+        return
+    if (status.reached or 0) >= status.fenced:
+        why = (
+            "etcd has not been rolled back to older data: etcd's lease counter (epoch) is not lower than the "
+            f"highest epoch recorded in PostgreSQL ({status.fenced})"
+        )
+        yield Finding.ok("etcd epochs", why)
+        return
+    detail = f"the cluster is at epoch {status.reached}"
+    if status.reached is None:
+        detail = "the etcd cluster has not issued any lease"
     why = f"{detail}, but PostgreSQL has recorded epoch {status.fenced}: the cluster was wiped or rolled back"
     fix = (
         "leases recover automatically; to recover the settings stored in etcd, run `orderwright settings "
         "restore --reason ...`"
     )
-    return Finding.warn("etcd epochs", why, fix=fix)
+    yield Finding.warn("etcd epochs", why, fix=fix)

@@ -1,18 +1,23 @@
 """Health checks for PostgreSQL.
 
-The checks verify that stored events cannot be modified. They also report transactions that block other work, and
-resources that are close to their limits.
+The checks verify that stored events cannot be modified. They also report transactions that block other work, resources
+that are close to their limits, and a restore after which the operator may need to run `orderwright recover`.
 """
 
 import shlex
 from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.health_queries import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
+from orderwright.domain.event_summary_formatting import format_time
+from orderwright.domain.process.core.restore import Restore
 
 LONG_TRANSACTION_S = 60.0
 MAX_CONNECTION_USAGE = 0.9
 MAX_NOTIFY_QUEUE_USAGE = 0.1
+LONGEST_FAILOVER = timedelta(minutes=10)
+REMINDER_PERIOD = timedelta(days=7)
 
 
 def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
@@ -29,6 +34,18 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
         why = f"the server's notification queue is {load.notify_queue:.0%} full; commits fail at 100%"
         fix = "terminate the LISTEN session that is not consuming notifications (see pg_stat_activity)"
         yield Finding.warn("notifications", why, fix=fix)
+
+
+def recent_restore(restore: Restore | None, now: datetime) -> Iterator[Finding]:
+    """Report a recent new timeline that no operator has handled. Warn if its gap is too long for a failover."""
+    if restore is None or restore.confirmed or now - restore.at > REMINDER_PERIOD:
+        return
+    why = f"the database was restored or failed over at {format_time(restore.at)}"
+    if restore.at - restore.since <= LONGEST_FAILOVER:
+        yield Finding.ok("restore", f"{why}; if it may have lost commits, run `orderwright recover`")
+    else:
+        why += f", and has no record of the time since {format_time(restore.since)}"
+        yield Finding.warn("restore", why, fix="run `orderwright recover`, unless nothing was lost")
 
 
 def _append_only(*, guarded: bool) -> Finding:

@@ -8,21 +8,18 @@ from orderwright.application.attention import health_findings as attention_healt
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
-    bottleneck,
     custom_steps,
     encryption,
     etcd,
-    full_scan,
     incoming_webhooks,
     installation,
+    integrity,
     job_queue,
     outbox,
     outgoing_webhooks,
+    pipeline_overview,
     postgres_safety,
-    read_models,
-    restores,
     runtime_settings,
-    stalled_allocation,
     stuck_orders,
 )
 from orderwright.application.doctor.findings import Finding
@@ -51,7 +48,7 @@ def health_checks(
             *installation.required_settings(runtime.gateway.missing_settings()),
             *installation.services(runtime.gateway, settings.gateway_url),
         ],
-        etcd=lambda: etcd.examine(runtime.coordination.cluster()),
+        etcd=lambda: etcd.check_cluster(runtime.coordination.cluster()),
         database=lambda: installation.database(
             storage.diagnosis(), storage.pooler, embedded=embedded, durable_storage=settings.durable_storage
         ),
@@ -60,22 +57,22 @@ def health_checks(
         broker=lambda: installation.broker(
             runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
         ),
-        etcd_epochs=lambda: etcd.epochs(runtime.coordination.epoch_status()),
+        etcd_epochs=lambda: etcd.check_epochs(runtime.coordination.epoch_status()),
         settings=lambda: runtime_settings.examine(
             runtime.live_settings, uses_etcd=settings.coordination_url is not None
         ),
         data={
-            "restore": lambda: restores.examine(storage.store().restores.latest(), storage.store().now()),
+            "restore": lambda: postgres_safety.recent_restore(storage.store().restores.latest(), storage.store().now()),
             "replica": lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
             "projections": lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
-            read_models.CHECK: lambda: [
-                read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
-            ],
+            integrity.SAMPLE_CHECK: lambda: integrity.examine_sample(
+                storage.store(), storage.read_models().on_primary(), storage.projections().status()
+            ),
             "work": lambda: job_queue.examine(
                 storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
             ),
-            "bottleneck": lambda: bottleneck.examine(runtime.queries.pipeline.bottleneck()),
-            "planning": lambda: stalled_allocation.examine(storage.diagnosis(), runtime.live_settings.current),
+            "bottleneck": lambda: pipeline_overview.examine_bottleneck(runtime.queries.pipeline.bottleneck()),
+            "planning": lambda: job_queue.allocation(storage.diagnosis(), runtime.live_settings.current),
             "outbox": lambda: outbox.examine(storage.outbox()),
             "master key": lambda: encryption.examine_all(
                 lambda: _master_key(storage, embedded=embedded),
@@ -101,7 +98,7 @@ def health_checks(
             "audit": lambda: stuck_orders.audit_all(
                 storage.store(), storage.diagnosis(), runtime.policy(), on_progress
             ),
-            "events": lambda: full_scan.examine(
+            "events": lambda: integrity.examine_all(
                 storage.store(),
                 storage.store().stock,
                 storage.diagnosis(),

@@ -278,6 +278,6 @@ class Queries:
         return self._storage.projections().status(names)
 
     def _find_stall(self) -> "Stall | None":
-        from orderwright.application.doctor.stalled_allocation import find_stall
+        from orderwright.application.doctor.job_queue import find_stall
 
         return find_stall(self._storage.diagnosis(), self._live.current)

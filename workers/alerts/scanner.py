@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from orderwright.application.attention import health_findings as attention_health_findings
 from orderwright.application.diagnostics.logs import printable
-from orderwright.application.doctor import Checks, Finding, examine
+from orderwright.application.doctor import Checks, examine
+from orderwright.application.doctor.findings import Finding
 from orderwright.application.shops import shop_status
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.workers.alerts.throttling import Alert

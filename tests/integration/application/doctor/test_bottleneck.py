@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright.application.breakers.model import State
-from orderwright.application.doctor.bottleneck import find_bottleneck
+from orderwright.application.doctor.pipeline_overview import find_bottleneck
 from orderwright.application.ports.health_queries import SaturatedService
 from orderwright.application.ports.settings_store import Revision
 from orderwright.application.settings.runtime_settings import effective

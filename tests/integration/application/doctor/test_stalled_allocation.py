@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import psycopg
 import pytest
 
-from orderwright.application.doctor import full_scan, stalled_allocation
+from orderwright.application.doctor import integrity, job_queue
 from orderwright.application.settings.startup_settings import load
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
 from orderwright.domain.stock import Stock
@@ -47,7 +47,7 @@ def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
 def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store = waiting.storage.store()
     store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
-    stall = stalled_allocation.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
+    stall = job_queue.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
     assert stall is not None
     assert "worker slow has claimed 1 of these orders" in stall.why
     assert sorted(stall.orders) == ["o1", "o2"]
@@ -63,7 +63,7 @@ def test_stall_names_the_session_that_holds_the_lock(waiting: Runtime, database:
         blocker.execute(locking)
         pool.submit(waiter.execute, locking)
         await_that(lambda: waiting.storage.diagnosis().blocker() is not None)
-        stall = stalled_allocation.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
+        stall = job_queue.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
         pid = blocker.info.backend_pid
     assert stall is not None
     assert "old console" in stall.why
@@ -74,6 +74,6 @@ def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> N
     store = runtime.storage.store()
     state = append_stock_events(store, CUPS, TEN_RECEIVED, TEN_RECEIVED)
     store.stock.save_snapshots({CUPS: (state, 2)})
-    assert full_scan.examine_snapshots(runtime.storage.store().stock).state == "ok"
+    assert integrity.examine_snapshots(runtime.storage.store().stock).state == "ok"
     store.stock.save_snapshots({CUPS: (Stock(on_hand=19), 2)})
-    assert "stock-north+cup" in full_scan.examine_snapshots(runtime.storage.store().stock).why
+    assert "stock-north+cup" in integrity.examine_snapshots(runtime.storage.store().stock).why

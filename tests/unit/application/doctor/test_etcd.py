@@ -51,11 +51,11 @@ def test_unreadable_alarms_are_a_warning() -> None:
 
 def test_epoch_behind_postgres_is_reported_as_a_rollback() -> None:
     for reached in (None, 99):
-        result = check_epochs(EpochStatus(reached=reached, fenced=100))
+        [result] = check_epochs(EpochStatus(reached=reached, fenced=100))
         assert (result.state, "wiped or rolled back" in result.why) == ("warn", True)
         assert "orderwright settings restore" in result.fix
 
 
 def test_unused_or_current_cluster_passes_the_epoch_check() -> None:
-    assert check_epochs(EpochStatus(reached=None, fenced=0)).state == "ok"
-    assert check_epochs(EpochStatus(reached=100, fenced=100)).state == "ok"
+    assert [finding.state for finding in check_epochs(EpochStatus(reached=None, fenced=0))] == ["ok"]
+    assert [finding.state for finding in check_epochs(EpochStatus(reached=100, fenced=100))] == ["ok"]

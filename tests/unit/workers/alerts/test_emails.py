@@ -3,7 +3,7 @@
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from orderwright.application.doctor import Finding
+from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import all_checks_ran, check_disks, check_free_space, select_alerts

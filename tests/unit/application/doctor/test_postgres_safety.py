@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.doctor.restores import examine
+from orderwright.application.doctor.postgres_safety import recent_restore
 from orderwright.domain.process.core.restore import Restore
 from tests.kit.orders import NOON
 
@@ -20,4 +20,4 @@ from tests.kit.orders import NOON
 )
 def test_only_a_recent_unhandled_restore_is_a_warning(gap, age, confirmed, states):
     restore = Restore(at=NOON, since=NOON - gap, confirmed=confirmed)
-    assert [finding.state for finding in examine(restore, NOON + age)] == states
+    assert [finding.state for finding in recent_restore(restore, NOON + age)] == states

@@ -1,4 +1,7 @@
-"""Integrity checks that read the whole event store (`doctor --verify-all`)."""
+"""Integrity checks, which verify the event store and compare the read models and stock snapshots with it.
+
+By default, only recently changed orders are compared. `doctor --verify-all` reads the whole event store.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
@@ -14,6 +17,20 @@ from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.stock import Ledger, Stock
 from orderwright.domain.streams import split_fulfillment_id
 
+from collections.abc import Iterable
+from dataclasses import replace
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.feed.reader import sample_latest
+from orderwright.application.ports.store import EventReader
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.projections.query_interface import ProjectionStatus, ReadModels
+from orderwright.domain.id_encoding import decode_id
+from orderwright.domain.streams import require_order_id
+
+SAMPLE_CHECK = "order rows"
+SAMPLE_EVENTS = 500
+SAMPLE_ORDERS = 20
 SNAPSHOT_PAGE_SIZE = 1000
 
 
@@ -22,7 +39,21 @@ class Snapshots(StockStore, Protocol):
         """Return a page of the streams that have a snapshot."""
 
 
-def examine(
+def examine_sample(store: EventReader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Iterator[Finding]:
+    """Detect a corrupted or emptied table from a sample. `--verify-all` compares every row."""
+    checkpoint = next(status.position for status in statuses if status.name == "order_summary")
+    mismatched = sorted(
+        decode_id(order_id) for order_id in _recently_changed(store) if _differs(store, models, order_id, checkpoint)
+    )
+    if mismatched:
+        why = f"the read model does not match the events for {', '.join(mismatched[:3])}"
+        fix = "rebuild the read models with `orderwright replay order_summary stock_levels`"
+        yield Finding.fail(SAMPLE_CHECK, why, fix=fix, promise="P19")
+    else:
+        yield Finding.ok(SAMPLE_CHECK, "the read model rows of recently changed orders match their events", promise="P19")
+
+
+def examine_all(
     store: EventReader,
     stock: Snapshots,
     diagnosis: OrderDiagnosis,
@@ -40,6 +71,32 @@ def examine(
     yield _stock(store, on_progress)
     yield examine_snapshots(stock)
     yield _read_models(verify_read_models())
+
+
+def examine_snapshots(stock: Snapshots) -> Finding:
+    """Replay every stock stream that has a snapshot and report the first mismatch."""
+    if stream := next(_mismatched_streams(stock), None):
+        why = f"the snapshot of {stream} does not match its events"
+        fix = "run `TRUNCATE stock_snapshots;` in PostgreSQL, then restart the workers, which rebuild the snapshots"
+        return Finding.fail("stock snapshots", why, fix=fix, promise="P11")
+    return Finding.ok("stock snapshots", "all stock snapshots match their events", promise="P11")
+
+
+def _recently_changed(store: EventReader) -> list[str]:
+    latest = sample_latest(store, "order", SAMPLE_EVENTS)  # another check reports a transaction that blocks readers
+    return list(dict.fromkeys(require_order_id(event.stream) for event in reversed(latest)))[:SAMPLE_ORDERS]
+
+
+def _differs(store: EventReader, models: ReadModels, order_id: str, checkpoint: int) -> bool:
+    """Return whether the row differs from the events. Skips orders that have events after `checkpoint`."""
+    events = store.read_orders([order_id])
+    summary = fold_order(events)
+    if max(event.position for event in events) > checkpoint:
+        return False
+    row = models.get_order(order_id)
+    if row is not None and row.position > summary.position:
+        return False
+    return row != replace(summary, order_id=order_id, customer_id=events[0].event.customer)  # stored form
 
 
 def _first_unreadable(store: EventReader, on_progress: Progress) -> Finding | None:
@@ -107,15 +164,6 @@ def _read_models(differences: Sequence[Difference]) -> Finding:
             "read models", f"read models do not match the events: rows differ in {names}", fix=fix, promise="P19"
         )
     return Finding.ok("read models", "all read model rows match the events", promise="P19")
-
-
-def examine_snapshots(stock: Snapshots) -> Finding:
-    """Replay every stock stream that has a snapshot and report the first mismatch."""
-    if stream := next(_mismatched_streams(stock), None):
-        why = f"the snapshot of {stream} does not match its events"
-        fix = "run `TRUNCATE stock_snapshots;` in PostgreSQL, then restart the workers, which rebuild the snapshots"
-        return Finding.fail("stock snapshots", why, fix=fix, promise="P11")
-    return Finding.ok("stock snapshots", "all stock snapshots match their events", promise="P11")
 
 
 def _mismatched_streams(stock: Snapshots) -> Iterator[str]:
