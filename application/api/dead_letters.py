@@ -7,8 +7,8 @@ from orderwright.application.api.cursors import Cursor, Limit, Paginator
 from orderwright.application.api.models import DeadLetter, Page
 from orderwright.application.api.operation import Id, Number, Operation, stored_id
 from orderwright.application.api.scopes import Scope
-from orderwright.application.dead_letters.action_types import Operator, Outcome
 from orderwright.application.dead_letters.dead_letter_detail import with_service_message
+from orderwright.application.dead_letters.decisions import Operator, Outcome
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

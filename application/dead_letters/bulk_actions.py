@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from time import monotonic
 
-from orderwright.application.dead_letters.action_types import Outcome
+from orderwright.application.dead_letters.decisions import Outcome
 from orderwright.application.dead_letters.manager import DeadLetterManager
 from orderwright.application.ports.dead_letters import Filter, FilterTerm
 

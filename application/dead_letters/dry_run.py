@@ -13,7 +13,7 @@ from typing import Any
 
 from msgspec import structs
 
-from orderwright.application.dead_letters.message_actions import MessageRetrier
+from orderwright.application.dead_letters.decisions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, OrderwrightError

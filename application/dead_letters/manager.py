@@ -16,12 +16,18 @@ from datetime import datetime
 from itertools import groupby
 
 from orderwright.application.commands.result import EffectChanged
-from orderwright.application.dead_letters import message_actions
-from orderwright.application.dead_letters.action_types import DecisionContext, Operator, Outcome, Plan
+from orderwright.application.dead_letters.decisions import (
+    Change,
+    DecisionContext,
+    JobPlanner,
+    MessagePlanner,
+    MessageRetrier,
+    Operator,
+    Outcome,
+    Plan,
+)
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
-from orderwright.application.dead_letters.failed_job_actions import Change, JobPlanner, order_exists
-from orderwright.application.dead_letters.message_actions import MessageRetrier
-from orderwright.application.dead_letters.resolution_instructions import advice, history_of
+from orderwright.application.dead_letters.resolution_instructions import advice
 from orderwright.application.engine.append_requests import with_reservations
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
@@ -48,7 +54,7 @@ from orderwright.domain.event import TimelineEvent
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
-from orderwright.domain.process import Policy, steps
+from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried, steps
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.steps import Context, StockBook
@@ -106,13 +112,22 @@ class DeadLetterManager:
         return records[0]
 
     def history(self, record: DeadLetterRecord) -> list[RecordedEvent]:
-        """Return the operator decisions on a dead letter, oldest first."""
-        return history_of(self.store, record)
+        """Return the operator decisions on a dead letter, oldest first. Those on a job are in its order's stream."""
+        events = list(self.store.read({dead_letter_stream(record.id): 0}))
+        job = record.run
+        if job is not None:
+            events += [
+                recorded
+                for recorded in self.store.read({processes.process_stream(job.order_id): 0})
+                if isinstance(recorded.event, (StepRetried, StepDiscarded, StepRestored))
+                and (recorded.event.step, recorded.event.part, recorded.event.ordinal) == job[1:]
+            ]
+        return events
 
     def advice(self, record: DeadLetterRecord) -> str:
         """Return instructions for resolving a dead letter."""
         context = self._load_context([record])
-        return context.read_error(record) or advice(record, context)
+        return context.read_error(record) or advice(record, context.orders)
 
     def dry_run(self, ids: Sequence[int]) -> list[DryRunResult]:
         """Predict the effect of retrying these dead letters, without changing anything."""
@@ -139,7 +154,7 @@ class DeadLetterManager:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
             if record.run is None:
-                return self.messages.plan_retry(record, context, operator)
+                return MessagePlanner(record, context, operator).retry(self.messages)
             return JobPlanner(record, record.run, context, self.policy, operator).retry()
 
         return self._decide(ids, plan, operator)
@@ -150,8 +165,8 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
-            if record.run is None or not order_exists(record, context):
-                return message_actions.plan_discard(record, context, operator)
+            if record.run is None or not context.has_order(record):
+                return MessagePlanner(record, context, operator).discard()
             return JobPlanner(record, record.run, context, self.policy, operator).discard()
 
         return self._decide(ids, plan, operator)
@@ -162,8 +177,8 @@ class DeadLetterManager:
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.DISCARDED:
                 return Plan(rejection=f"cannot restore the dead letter: it is {record.state.value}, not discarded")
-            if record.run is None or not order_exists(record, context):
-                return message_actions.plan_restore(record, context, operator)
+            if record.run is None or not context.has_order(record):
+                return MessagePlanner(record, context, operator).restore()
             return JobPlanner(record, record.run, context, self.policy, operator).restore()
 
         return self._decide(ids, plan, operator)
@@ -215,7 +230,7 @@ class DeadLetterManager:
             if current.state is not DeadLetterState.OPEN:
                 raise CommandRefused(_not_open_message(current))
             copy = decision.copy(record, body, hashlib.sha256(body).hexdigest(), note)
-            request = message_actions.edit_request(record, copy, context, operator)
+            request = MessagePlanner(record, context, operator).edit_request(copy)
             result = decision.append([request])[0]
             if result.outcome != "appended":
                 raise CommandRefused(

@@ -1,41 +1,22 @@
-"""Describe what happened to a dead letter (a failed job or rejected message) and how an operator can resolve it."""
+"""Describe how an operator can resolve a dead letter (a failed job or rejected message)."""
 
-from orderwright.application.dead_letters.action_types import DecisionContext
+from collections.abc import Mapping
+
+from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
-from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.domain import process as processes
-from orderwright.domain.dead_letter_events import DeadLetterEvent
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.money_formatting import format_money
-from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
+from orderwright.domain.process import steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
 from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
-from orderwright.domain.streams import dead_letter_stream
 
 
-def history_of(store: EventReader, record: DeadLetterRecord) -> list[RecordedEvent]:
-    """Return the operator decisions from the dead letter's own stream and its order's process stream."""
-    events = list(store.read({dead_letter_stream(record.id): 0}))
-    job = record.run
-    if job is not None:
-        events += [
-            recorded
-            for recorded in store.read({processes.process_stream(job.order_id): 0})
-            if isinstance(recorded.event, (StepRetried, StepDiscarded, StepRestored))
-            and (recorded.event.step, recorded.event.part, recorded.event.ordinal) == job[1:]
-        ]
-    return [recorded for recorded in events if isinstance(recorded.event, (*_DECISIONS,))]
-
-
-_DECISIONS = (StepRetried, StepDiscarded, StepRestored, *DeadLetterEvent.__args__)
-
-
-def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
+def advice(record: DeadLetterRecord, orders: Mapping[str, LoadedOrder]) -> str:
     """Return the operator's options for this dead letter, each with its CLI command."""
     if record.origin == WEBHOOK_QUEUE and not record.is_erased:
         return _WEBHOOK.format(id=record.id)
@@ -43,7 +24,7 @@ def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
         return _ERASED.format(id=record.id)
     if record.run is None:
         return (_MESSAGE if record.has_full_body else _TRUNCATED).format(id=record.id)
-    view = context.orders[record.run.order_id].view
+    view = orders[record.run.order_id].view
     if view.order.placed is None:
         return _NO_ORDER.format(id=record.id)
     return _job_advice(record, record.run, view)

@@ -12,7 +12,7 @@ from hashlib import sha256
 from typing import Protocol, TypeVar
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.ports.dead_letters import (
     DeadLetterRecord,
     DeadLetterState,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import structlog
 
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.domain.errors import OrderwrightError
 
 if TYPE_CHECKING:

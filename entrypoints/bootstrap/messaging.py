@@ -71,7 +71,7 @@ def dead_letter_manager(
 ) -> "DeadLetterManager":
     """Create the manager. It connects to the broker only when it publishes."""
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.message_actions import MessageRetrier
+    from orderwright.application.dead_letters.decisions import MessageRetrier
 
     def send_wakeups(pairs: Iterable[tuple[str, str]]) -> None:
         """Connect lazily, so that read-only use needs no broker."""

@@ -17,7 +17,7 @@ from orderwright.infrastructure.serialization import codec
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.dead_letters.decisions import Operator
     from orderwright.application.privacy.customer_keys import CustomerFinder, EmailLinks
     from orderwright.application.privacy.customer_orders import OrderReader
     from orderwright.application.privacy.erasure import Eraser

@@ -17,7 +17,7 @@ from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.dead_letters.decisions import Operator
 
 OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
 Note = Annotated[str, typer.Option(help="an explanation, stored in the order's history")]
@@ -109,6 +109,6 @@ def required_reason(reason: str) -> str:
 
 def current_operator(cli: Cli, reason: str) -> "Operator":
     """Return the current user as an operator with this reason. Raises `Usage` if the reason is empty."""
-    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.dead_letters.decisions import Operator
 
     return Operator(by=cli.actor, reason=required_reason(reason))

@@ -19,7 +19,7 @@ from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import Yes
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.dead_letters.decisions import Operator
     from orderwright.application.privacy.customer_keys import CustomerMatch
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.entrypoints.bootstrap import Runtime

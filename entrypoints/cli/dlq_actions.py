@@ -38,7 +38,7 @@ from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
-    from orderwright.application.dead_letters.action_types import Operator
+    from orderwright.application.dead_letters.decisions import Operator
     from orderwright.application.ports.dead_letters import DeadLetterState
 
 PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]

@@ -8,7 +8,7 @@ from enum import StrEnum
 from werkzeug import Request
 
 from orderwright.application.dead_letters import Outcome, parse_filter
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused

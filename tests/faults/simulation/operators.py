@@ -8,8 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.action_types import Operator
-from orderwright.application.dead_letters.message_actions import MessageRetrier
+from orderwright.application.dead_letters.decisions import MessageRetrier, Operator
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import KeyExpired
 from orderwright.domain.process.core.jobs import JobKey, Step

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from orderwright import commands as c
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison

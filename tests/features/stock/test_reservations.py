@@ -10,7 +10,7 @@ from orderwright import StepResult
 from orderwright import commands as c
 from orderwright.application.commands import stock_changes
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.orders.flag_shop_change import FlagShopChange
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.application.ports.dead_letters import Filter

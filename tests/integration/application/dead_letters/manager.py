@@ -4,9 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import MessageRetrier, Operator
 from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.application.dead_letters.message_actions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain import outside

@@ -6,7 +6,7 @@ import pytest
 from msgspec import structs
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
 from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.payments.commands import RefundOrder

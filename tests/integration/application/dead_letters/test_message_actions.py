@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused
 from orderwright.domain.streams import dead_letter_stream

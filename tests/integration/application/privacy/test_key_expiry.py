@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.intake.accept import KEY_TTL_S
 from orderwright.domain.errors import CommandRefused
 

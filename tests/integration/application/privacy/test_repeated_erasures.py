@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 
 
 def repeat(site, **options):

@@ -14,7 +14,7 @@ from standardwebhooks import Webhook, WebhookVerificationError
 from typer.testing import CliRunner
 
 from orderwright import commands
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.doctor.outgoing_webhooks import examine
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder

@@ -14,7 +14,7 @@ from orderwright import commands as c
 from orderwright.application.bundles.models import BundleComponent
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.customer_page.links import CustomerLinks
-from orderwright.application.dead_letters.action_types import Operator
+from orderwright.application.dead_letters.decisions import Operator
 from orderwright.application.diagnostics.heartbeat_probes import NullHeartbeat
 from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.settings.startup_settings import load
