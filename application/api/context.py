@@ -3,7 +3,7 @@
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from orderwright.application.api.order_response import TrackingUrl
 from orderwright.application.api.scopes import Scope
@@ -14,7 +14,6 @@ from orderwright.application.intake.accept import Intake
 from orderwright.application.ports.bundles import BundleStore
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.event_feed import EventFeed
-from orderwright.application.ports.idempotency_keys import IdempotencyKeys
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModelRouter
 from orderwright.application.shipping.label_documents import LabelDocuments
@@ -23,6 +22,22 @@ from orderwright.domain.errors import PermissionDenied
 
 if TYPE_CHECKING:
     from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+
+
+class IdempotencyKeys(Protocol):
+    """Stores the fingerprint and result of a request for 24 hours. Every method may raise `StoreUnavailable`."""
+
+    def contains(self, key: bytes) -> bool:
+        """Return whether the key is stored and has not expired."""
+
+    def claim(self, key: bytes, fingerprint: bytes) -> tuple[bytes, bytes | None]:
+        """Store the fingerprint if the key is unused. Return the stored fingerprint and result."""
+
+    def complete(self, key: bytes, fingerprint: bytes, result: bytes) -> None:
+        """Store the result, unless the key already has one."""
+
+    def release(self, key: bytes) -> None:
+        """Delete the key, unless it has a result."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus, MemberStatus
+from orderwright.application.ports.health_queries import ClusterStatus, EpochStatus, MemberStatus
 
 CHECK = "etcd"
 DOCS = "docs/operations/cluster.md"

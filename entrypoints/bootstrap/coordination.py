@@ -21,7 +21,7 @@ from orderwright.application.breakers.rate_limiter import CallRates
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.concurrency.once import once
 from orderwright.application.leases.manager import LeaseManager
-from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
+from orderwright.application.ports.health_queries import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.editor import SettingsEditor

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from orderwright.application.doctor.etcd import check_cluster, check_epochs
-from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus, MemberStatus
+from orderwright.application.ports.health_queries import ClusterStatus, EpochStatus, MemberStatus
 
 MEMBERS = tuple(
     MemberStatus(address=f"etcd{number}:2379", version="3.5.9", id=str(number), leader="1", size=2 * 1024 * 1024)
