@@ -42,7 +42,7 @@ _CANCELLATION_COLUMNS = (
     Column("order_id", ("order", "order no", "order number")),
     Column("line", ("line no", "line number", "order line"), required=False, numeric=True),
     Column("quantity", (*_QUANTITY, "cancel qty", "cancel quantity"), required=False, numeric=True),
-    Column("reason", required=False),
+    REASON,
     Column("note", ("notes", "comment", "comments", "remark", "remarks"), required=False),
 )
 _ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|(created|placed)(at)?|status|ticket")
@@ -221,18 +221,14 @@ def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancella
     for row in rows:
         if TOTAL.fullmatch(row.cells["order_id"]):
             table.warn(f"{row.location} was skipped as a totals row")
-        else:
-            yield _parse_cancellation(row)
-
-
-def _parse_cancellation(row: Row) -> Cancellation:
-    return Cancellation(
-        location=row.location,
-        order_id=parse_id(row.cells["order_id"], "order_id", row.location),
-        lines=_lines(row),
-        reason=_reason(row.cells["reason"], row.location),
-        note=row.cells["note"],
-    )
+            continue
+        yield Cancellation(
+            location=row.location,
+            order_id=parse_id(row.cells["order_id"], "order_id", row.location),
+            lines=_lines(row),
+            reason=_reason(row.cells["reason"], row.location),
+            note=row.cells["note"],
+        )
 
 
 def _merge(first: Cancellation, row: Cancellation) -> Cancellation:
@@ -253,9 +249,8 @@ def _lines(row: Row) -> list[tuple[int, int]]:
                 "the `line` and `quantity` columns must both be positive integers, or both be empty", field=row.location
             )
         return [(line, quantity)]
-    if unknown := [
-        repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))
-    ]:
+    unknown = [repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))]
+    if unknown:
         raise CommandRefused(
             f"this row has values in the unrecognized columns {', '.join(unknown[:10])}, so it is unclear how much "
             "of the order to cancel. To cancel the whole order, remove those columns. To cancel only some units, "

@@ -2,7 +2,7 @@
 
 import inspect
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated, Any
 
 from msgspec import Meta, Struct, convert, structs, to_builtins
@@ -84,11 +84,6 @@ def operation_name(kind: type[Command]) -> str:
 
 def command_operation(kind: type[Command], path: str, scope: Scope) -> Operation:
     """Return the POST operation that executes this command."""
-    return Operation("POST", path, scope, _command_function(kind))
-
-
-def _command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
-    """Return the function of the operation that executes this command."""
     fields = dict(inspect.signature(kind).parameters)
     if kind is RefundOrder:  # without a default value, an explicit false differs from an omitted field
         fields["shipping"] = fields["shipping"].replace(annotation=bool | None, default=None)
@@ -119,7 +114,7 @@ def _command_function(kind: type[Command]) -> Callable[..., CommandResponse]:
     arguments = [field.replace(kind=field.KEYWORD_ONLY, annotation=_json_type(field)) for field in fields.values()]
     execute.__signature__ = signature.replace(parameters=[context, *arguments, dry_run])  # type: ignore[attr-defined]
     execute.__name__, execute.__doc__ = operation_name(kind), kind.__doc__
-    return execute
+    return Operation("POST", path, scope, execute)
 
 
 def command_arguments(command: Command) -> dict[str, Any]:

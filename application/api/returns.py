@@ -51,9 +51,8 @@ COMMANDS = (
     command_operation(commands.RejectReturn, "/orders/{order_id}/reject-return", Scope.ORDERS),
     command_operation(commands.CancelReturn, "/orders/{order_id}/cancel-return", Scope.ORDERS),
     command_operation(commands.RequestReturnLabel, "/orders/{order_id}/request-return-label", Scope.ORDERS),
-    command_operation(
-        commands.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.WAREHOUSE
-    ),  # see ARGUMENT_SCOPES
+    # See ARGUMENT_SCOPES for a receipt with a resolution.
+    command_operation(commands.ReceiveReturn, "/orders/{order_id}/receive-return", Scope.WAREHOUSE),
     command_operation(commands.SettleReturn, "/orders/{order_id}/settle-return", Scope.PAYMENTS),
     command_operation(ResolveParcel, "/orders/{order_id}/resolve-parcel", Scope.PAYMENTS),
     command_operation(

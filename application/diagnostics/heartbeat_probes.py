@@ -19,7 +19,7 @@ with code 2 if no directory is given.
 import os
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -82,7 +82,6 @@ class Heartbeat:
         self._path = directory / f"{role}{SUFFIX}"
         self._path.unlink(missing_ok=True)
         self._limits = f"{live_s:.0f} {ready_s:.0f}"
-        self._clock: Callable[[], float] = time.monotonic
         self._connected_at: float | None = None
         self._was_connected = False
         self._draining = False
@@ -90,7 +89,7 @@ class Heartbeat:
 
     def beat(self, *, reached: bool, at: float | None = None) -> None:
         """Update the file once per second, or immediately if readiness changed. Ignore errors such as a full disk."""
-        now = self._clock()
+        now = time.monotonic()
         beat_at = now if at is None else min(at, now)
         reached = reached and not self._draining
         if reached:
@@ -102,7 +101,7 @@ class Heartbeat:
     def drain(self) -> None:
         """Mark the process as permanently not ready because it is shutting down."""
         self._draining, self._connected_at = True, None
-        self._write(self._clock())
+        self._write(time.monotonic())
 
     def close(self) -> None:
         """Remove the heartbeat file."""
