@@ -5,19 +5,131 @@ The state has three parts:
 - A copy of the breaker's database row.
 - The results of recent calls to the external service.
 - Pending calls: the breaker has allowed these calls, but the process has not made them yet.
+
+The results decide when to open the breaker. A sliding window holds a limited number of calls and drops calls that are
+too old. The breaker opens if either rule applies:
+
+- High traffic: the window holds a minimum number of calls, and too many of those calls failed or were slow.
+- Low traffic: no call has succeeded for a set time, and the latest failures involve at least two customer orders.
+
+The low-traffic rule detects an outage even in a shop that gets only a few orders per hour. The rule requires two orders
+so that one faulty order cannot open the breaker and block all other orders.
+
+Times are seconds on a monotonic clock.
 """
 
 import threading
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime
+from typing import NamedTuple
 
-from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Breaker, Changed, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
 from orderwright.domain.process.core.jobs import Job
 
+MAX_TRACKED_ORDERS = 10
 JobId = tuple[object, int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class TripReason:
+    """The reason to open a breaker, with the time of the first relevant failure and a sample of failing orders."""
+
+    reason: str
+    failure_rate: float
+    failing_since: float
+    orders: tuple[str, ...]
+
+
+class _Call(NamedTuple):
+    at: float
+    failed: bool
+    slow: bool
+
+
+class CallWindow:
+    """Sliding window of call results. Not thread-safe; recording a call takes amortized constant time."""
+
+    def __init__(self, limits: Limits, now: float) -> None:
+        self.limits = limits
+        self._calls: deque[_Call] = deque()
+        self._failed = 0
+        self._slow = 0
+        self._succeeded_at = now
+        self._first_failure_by_order: dict[str, float] = {}
+        self._consecutive_failures = 0
+
+    def clear(self, now: float) -> None:
+        """Discard all recorded calls."""
+        self._calls.clear()
+        self._failed = self._slow = 0
+        self._record_success(now)
+
+    def add(self, now: float, *, order_id: str, failed: bool, slow: bool) -> TripReason | None:
+        """Record a call that ended at `now`. Return the reason to open the breaker, or None."""
+        self._evict_old_calls(now)
+        self._calls.append(_Call(now, failed, slow))
+        self._failed += failed
+        self._slow += slow
+        if not failed:
+            self._record_success(now)
+            return self._check_slow_rate() if slow else None
+        self._consecutive_failures += 1
+        if len(self._first_failure_by_order) < MAX_TRACKED_ORDERS:
+            self._first_failure_by_order.setdefault(order_id, now)
+        return self._check_failure_rate() or self._check_consecutive_failures(now)
+
+    @property
+    def failing_since(self) -> float | None:
+        """The time of the first failure since the last success, or None."""
+        return min(self._first_failure_by_order.values()) if self._first_failure_by_order else None
+
+    def _record_success(self, now: float) -> None:
+        self._succeeded_at = now
+        self._consecutive_failures = 0
+        if self._first_failure_by_order:
+            self._first_failure_by_order.clear()
+
+    def _evict_old_calls(self, now: float) -> None:
+        calls, limits = self._calls, self.limits
+        while calls and (len(calls) >= limits.window_calls or now - calls[0].at > limits.window_s):
+            call = calls.popleft()
+            self._failed -= call.failed
+            self._slow -= call.slow
+
+    def _check_failure_rate(self) -> TripReason | None:
+        count, rate = len(self._calls), self._failed / len(self._calls)
+        if count < self.limits.minimum_calls or rate < self.limits.failure_rate:
+            return None
+        return self._trip_reason(f"{self._failed} of the last {count} calls failed", rate)
+
+    def _check_slow_rate(self) -> TripReason | None:
+        count = len(self._calls)
+        if count < self.limits.minimum_calls or self._slow / count < self.limits.slow_rate:
+            return None
+        why = f"{self._slow} of the last {count} calls took {self.limits.slow_s:g} s or more"
+        return self._trip_reason(why, self._failed / count)
+
+    def _check_consecutive_failures(self, now: float) -> TripReason | None:
+        limits = self.limits
+        since_success_s = now - self._succeeded_at
+        if (
+            self._consecutive_failures < limits.few_calls
+            or len(self._first_failure_by_order) < 2
+            or since_success_s < limits.quiet_s
+        ):
+            return None
+        since = min(self._first_failure_by_order.values())
+        why = f"all calls have failed for {since_success_s:.0f} s"
+        return TripReason(reason=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
+
+    def _trip_reason(self, why: str, rate: float) -> TripReason:
+        first_failure_at = next((call.at for call in self._calls if call.failed), self._calls[0].at)
+        return TripReason(
+            reason=why, failure_rate=rate, failing_since=first_failure_at, orders=tuple(self._first_failure_by_order)
+        )
 
 
 class LocalBreakerState:
@@ -39,7 +151,7 @@ class LocalBreakerState:
         self._permits: list[Permit] = []
         self._probing: dict[JobId, Permit] = {}
         self._tokens = 0
-        self._debt = 0
+        self.debt = 0  # the number of requests made in excess of the granted tokens
         self._successes_by_slot: Counter[int] = Counter()
         self._reported_outage_start: float | None = None
 
@@ -74,18 +186,13 @@ class LocalBreakerState:
             self._window.clear(now)
             self._permits.clear()
             self._probing.clear()
-            self._tokens = self._debt = 0
+            self._tokens = self.debt = 0
             return before
 
     def set_limits(self, limits: Limits) -> None:
-        """Apply new thresholds to the call window."""
+        """Apply new thresholds to the call window, keeping the recorded calls."""
         with self._lock:
-            self._window.set_limits(limits)
-
-    @property
-    def debt(self) -> int:
-        """The number of requests made in excess of the granted tokens."""
-        return self._debt
+            self._window.limits = limits
 
     def add_grants(self, count: int, permits: tuple[Permit, ...]) -> int:
         """Add grants, one per job. Return how many remain after deducting `debt`."""
@@ -93,8 +200,8 @@ class LocalBreakerState:
             self._permits += permits
             if self.breaker.state is not State.RECOVERING:
                 return count
-            paid = min(count, self._debt)
-            self._debt -= paid
+            paid = min(count, self.debt)
+            self.debt -= paid
             self._tokens += count - paid
             return count - paid
 
@@ -119,7 +226,7 @@ class LocalBreakerState:
                     return
                 if breaker.state is State.RECOVERING and self._tokens > 0:
                     self._tokens -= 1
-                    self._debt += requests - 1
+                    self.debt += requests - 1
                     return
         raise BreakerOpen(breaker.dependency)
 

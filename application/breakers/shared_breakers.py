@@ -18,8 +18,7 @@ import structlog
 
 from orderwright.application.breakers import model
 from orderwright.application.breakers import outage_retry_exemption as exemption
-from orderwright.application.breakers.call_window import TripReason
-from orderwright.application.breakers.local_state import LocalBreakerState
+from orderwright.application.breakers.local_state import LocalBreakerState, TripReason
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.greenlets import run_blocking

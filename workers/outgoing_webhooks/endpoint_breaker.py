@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from http import HTTPStatus
 
 from orderwright.application.breakers import model
-from orderwright.application.breakers.call_window import CallWindow
+from orderwright.application.breakers.local_state import CallWindow
 from orderwright.application.breakers.model import Limits, State
 from orderwright.application.breakers.state_machine import apply
 from orderwright.application.concurrency.randomness import default_rng

@@ -1,6 +1,6 @@
 """Tests of the sliding-window rules that trip a circuit breaker."""
 
-from orderwright.application.breakers.call_window import CallWindow, TripReason
+from orderwright.application.breakers.local_state import CallWindow, TripReason
 from orderwright.application.breakers.model import Limits
 
 LIMITS = Limits()
