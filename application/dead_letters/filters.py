@@ -69,81 +69,75 @@ def _term(word: str, now: datetime, zone: tzinfo) -> FilterTerm:
     if match is None:
         raise BadFilter(f"{word[:40]!a} is not a valid term; write field=value, as in step=capture", field="filter")
     name, operator, text = match.groups()
+    try:
+        return _condition(name, operator, text, now, zone)
+    except CommandRefused as error:
+        raise BadFilter(error.reason, field=name[:40]) from None
+
+
+def _condition(name: str, operator: str, text: str, now: datetime, zone: tzinfo) -> FilterTerm:
     parse = _PARSERS.get(name)
     if parse is None:
         matches = get_close_matches(name, _PARSERS, n=1)
         hint = f"; did you mean {matches[0]}?" if matches else f"; valid fields are {', '.join(_PARSERS)}"
-        raise BadFilter(f"unknown field{hint}", field=name[:40])
+        raise CommandRefused(f"unknown field{hint}")
     if not text:
-        raise BadFilter(f"has no value; write {name}=VALUE", field=name)
+        raise CommandRefused(f"has no value; write {name}=VALUE")
     if name in _TIME_FIELDS:
         if operator != "=":
-            raise BadFilter(f"supports only the = operator, as in {name}=2h", field=name)
-        return FilterTerm(name, (_time(name, text, now, zone),))
+            raise CommandRefused(f"supports only the = operator, as in {name}=2h")
+        return FilterTerm(name, (parse_time(text, zone, now=now),))
     is_substring = operator.endswith("~")
     if is_substring and name not in _SUBSTRING_FIELDS:
-        raise BadFilter(
-            f"supports only = and !=; substring matching with ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name
+        raise CommandRefused(
+            f"supports only = and !=; substring matching with ~ works on {', '.join(_SUBSTRING_FIELDS)}"
         )
     if is_substring:
-        parse = _order_substring if name == "order" else _verbatim
-    values = tuple(parse(name, part) for part in text.split(",") if part)
+        parse = _order_substring if name == "order" else str
+    values = tuple(parse(part) for part in text.split(",") if part)
     return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
 
 
-def _time(name: str, text: str, now: datetime, zone: tzinfo) -> datetime:
-    try:
-        return parse_time(text, zone, now=now)
-    except CommandRefused as error:
-        raise BadFilter(error.reason, field=name) from None
-
-
-def _one_of(*choices: str) -> Callable[[str, str], str]:
-    def parse(name: str, text: str) -> str:
+def _one_of(*choices: str) -> Callable[[str], str]:
+    def parse(text: str) -> str:
         if text not in choices:
             matches = get_close_matches(text, choices, n=1)
             hint = f"; did you mean {matches[0]}?" if matches else f"; use {', '.join(choices)}"
-            raise BadFilter(f"{text[:40]!a} is not a valid value{hint}", field=name)
+            raise CommandRefused(f"{text[:40]!a} is not a valid value{hint}")
         return text
 
     return parse
 
 
-def _number(name: str, text: str) -> int:
+def _number(text: str) -> int:
     if not re.fullmatch(r"[0-9]{1,15}", text):
-        raise BadFilter(f"{text[:40]!a} is not a number of up to 15 digits", field=name)
+        raise CommandRefused(f"{text[:40]!a} is not a number of up to 15 digits")
     return int(text)
 
 
-def _group(name: str, text: str) -> str:
+def _group(text: str) -> str:
     if not re.fullmatch(r"[0-9a-f]{8}", text):
-        raise BadFilter(
-            f"{text[:40]!a} is not a group ID: use the eight hexadecimal digits from `dlq groups`", field=name
-        )
+        raise CommandRefused(f"{text[:40]!a} is not a group ID: use the eight hexadecimal digits from `dlq groups`")
     return text
 
 
-def _text(name: str, text: str) -> str:
+def _text(text: str) -> str:
     if not text.isprintable():
-        raise BadFilter("has characters that cannot be printed", field=name)
+        raise CommandRefused("has characters that cannot be printed")
     return text
 
 
-def _order(name: str, text: str) -> str:
+def _order(text: str) -> str:
     """Encode an order ID. An already encoded ID is accepted too, because it has no spaces or commas."""
     is_encoded = "%" in text and id_encoding.encode_id(id_encoding.decode_id(text)) == text
-    return text if is_encoded else id_encoding.encode_id(normalize("NFC", _text(name, text)))
+    return text if is_encoded else id_encoding.encode_id(normalize("NFC", _text(text)))
 
 
-def _order_substring(_: str, text: str) -> str:
+def _order_substring(text: str) -> str:
     return id_encoding.encode_fragment(normalize("NFC", text))
 
 
-def _verbatim(_: str, text: str) -> str:
-    return text
-
-
-_PARSERS: Mapping[str, Callable[[str, str], object]] = {
+_PARSERS: Mapping[str, Callable[[str], object]] = {
     "step": _one_of(*(step.value for step in Step)),
     "order": _order,
     "state": _one_of(*(state.value for state in DeadLetterState), ANY),
