@@ -23,7 +23,7 @@ from collections import deque
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
-from typing import Protocol, TypeVar, cast
+from typing import TypeVar, cast
 
 from greenlet import getcurrent, greenlet
 
@@ -36,13 +36,7 @@ _READY, _TIMED_OUT = True, False
 _TIMEOUT_CHECK_S = 0.05  # maximum delay in detecting a timeout
 
 
-class Waitable(Protocol):
-    """A socket or any other object with a file descriptor."""
-
-    def fileno(self) -> int: ...
-
-
-def wait_until_ready(sock: Waitable, event: int, until: float) -> bool:
+def wait_until_ready(sock: socket.socket, event: int, until: float) -> bool:
     """Wait for a socket event. Return False if the monotonic deadline `until` passes first."""
     task = getcurrent()
     if isinstance(task, _Task) and task.wait(sock.fileno(), event, until):

@@ -15,12 +15,8 @@ def _email_request(runner: CheckRunner) -> NotifyCustomer:
     )
 
 
-def _check_send(runner: CheckRunner) -> None:
-    runner.expect(_email_request(runner), CustomerNotified)
-
-
 MAIL = (
-    Check("An email can be sent", _check_send),
+    Check("An email can be sent", lambda runner: runner.expect(_email_request(runner), CustomerNotified)),
     Check.idempotency("Sending an email is idempotent", _email_request),
     Check.authentication(_email_request),
 )

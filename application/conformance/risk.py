@@ -9,12 +9,8 @@ def _assessment_request(runner: CheckRunner) -> AssessRisk:
     return AssessRisk(key=order, order_id=order, person=runner.person(), total=runner.money(1000), country="GB")
 
 
-def _check_assessment(runner: CheckRunner) -> None:
-    runner.expect(_assessment_request(runner), RiskVerdict)
-
-
 RISK = (
-    Check("An order can be assessed", _check_assessment),
+    Check("An order can be assessed", lambda runner: runner.expect(_assessment_request(runner), RiskVerdict)),
     Check.idempotency("Risk assessments are idempotent", _assessment_request),
     Check.authentication(_assessment_request),
 )

@@ -60,11 +60,12 @@ class Redrive:
         matching = Filter((*criteria.terms, FilterTerm("until", (now,))))
         total = self.source.count(matching)
         tally = RedriveProgress(total if self.limit is None else min(total, self.limit))
+        batch_size = PAGE_SIZE if self.rate is None else max(1, min(PAGE_SIZE, int(self.rate * BATCH_INTERVAL_S)))
         after = 0
         started_at = self.clock()
         while tally.done + tally.not_done < tally.total:
             remaining = tally.total - tally.done - tally.not_done
-            page = self.source.page(matching, after=after, limit=min(self._batch_size(), remaining))
+            page = self.source.page(matching, after=after, limit=min(batch_size, remaining))
             if not page:
                 break
             tally.stopped = self._throttle(tally, started_at)
@@ -74,9 +75,6 @@ class Redrive:
             self.on_progress(tally.done + tally.not_done, tally.total)
             after = page[-1].id
         return tally
-
-    def _batch_size(self) -> int:
-        return PAGE_SIZE if self.rate is None else max(1, min(PAGE_SIZE, int(self.rate * BATCH_INTERVAL_S)))
 
     def _throttle(self, tally: RedriveProgress, started_at: float) -> bool:
         """Wait until the rate allows the next batch. Return True if a stop was requested."""
