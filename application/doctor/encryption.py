@@ -50,18 +50,16 @@ def examine(master: MasterKey, keys: "WrappedKeys", verify: Callable[[], None], 
         yield Finding.fail("master key", str(error), fix=f"see {DOCS}")
         return
     if master.is_development and not embedded:
-        yield Finding.warn(
-            "master key",
-            "personal data is encrypted with the public development key",
-            fix="generate a key with `orderwright customers master-key`, save it in a file and set "
-            f"ORDERWRIGHT_MASTER_KEY_FILE to that file's path ({DOCS})",
+        why = "personal data is encrypted with the public development key"
+        fix = (
+            "generate a key with `orderwright customers master-key`, save it in a file and set "
+            f"ORDERWRIGHT_MASTER_KEY_FILE to that file's path ({DOCS})"
         )
+        yield Finding.warn("master key", why, fix=fix)
     elif outdated_keys:
-        yield Finding.warn(
-            "master key",
-            "some customers' encryption keys are still encrypted with a previous master key",
-            fix="re-encrypt them with the current master key: run `orderwright customers rewrap`",
-        )
+        why = "some customers' encryption keys are still encrypted with a previous master key"
+        fix = "re-encrypt them with the current master key: run `orderwright customers rewrap`"
+        yield Finding.warn("master key", why, fix=fix)
     else:
         yield Finding.ok("master key", f"master key {master.current} protects all customers' encryption keys")
 

@@ -26,12 +26,10 @@ def check_cluster(cluster: ClusterStatus | None) -> Iterator[Finding]:
         yield Finding.fail(CHECK, why, fix=fix)
     elif unreachable:
         why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
-        yield Finding.warn(
-            CHECK,
-            why,
-            fix="start the unreachable etcd member or check its log; `etcdctl endpoint status` shows the "
-            "state of a member",
+        fix = (
+            "start the unreachable etcd member or check its log; `etcdctl endpoint status` shows the state of a member"
         )
+        yield Finding.warn(CHECK, why, fix=fix)
     else:
         yield Finding.ok(CHECK, f"{_reachability(cluster)}, {_describe(cluster)}")
     yield from _inconsistencies(cluster)

@@ -15,14 +15,12 @@ def examine(stats: WebhookCounts) -> Iterator[Finding]:
         return
     if stats.waiting:
         why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
-        yield Finding.warn(
-            "hints", why, fix="make sure that `orderwright web --serve webhooks` is running, and check its log"
-        )
+        fix = "make sure that `orderwright web --serve webhooks` is running, and check its log"
+        yield Finding.warn("hints", why, fix=fix)
     elif stats.abandoned:
         why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
-        yield Finding.warn(
-            "hints", why, fix="review the failed webhooks in the dashboard or logs of the service that sent them"
-        )
+        fix = "review the failed webhooks in the dashboard or logs of the service that sent them"
+        yield Finding.warn("hints", why, fix=fix)
     else:
         why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding.ok("hints", why)

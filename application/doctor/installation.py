@@ -65,11 +65,9 @@ def simulated_services(services: health_queries.SimulatedServices) -> Finding:
     if services.forbidden:
         forbidden = ", ".join(services.forbidden)
         live = " and ".join(services.live_connections)
-        return Finding.fail(
-            check,
-            f"{why}; invented payments or parcels must not be combined with {live}",
-            fix=f"use a real service for {forbidden}, or accept the risk and add {forbidden} to `allow_simulated`",
-        )
+        why += f"; invented payments or parcels must not be combined with {live}"
+        fix = f"use a real service for {forbidden}, or accept the risk and add {forbidden} to `allow_simulated`"
+        return Finding.fail(check, why, fix=fix)
     if services.unknown:
         why += f"; not configured or not answering: {', '.join(services.unknown)}"
     return Finding.ok(check, why)
@@ -82,11 +80,9 @@ def _strip_credentials(choice: str) -> str:
 
 def _gateway(health: ServiceProbe, url: str | None) -> Finding:
     if not url:
-        return Finding.warn(
-            "gateway",
-            "the setting gateway_url is not set, so no worker can start with this configuration",
-            fix="set the required settings above, or ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
-        )
+        why = "the setting gateway_url is not set, so no worker can start with this configuration"
+        fix = "set the required settings above, or ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`"
+        return Finding.warn("gateway", why, fix=fix)
     error = health.gateway_error()
     if error:
         return Finding.fail("gateway", error, fix=f"start the service at {url}")
@@ -132,9 +128,8 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
     is_standby, lag_s = status
     if not is_standby:
         why = "the server at replica_url is not a standby"
-        yield Finding.warn(
-            "replica", why, fix="set ORDERWRIGHT_REPLICA_URL to the URL of a PostgreSQL standby, or unset the variable"
-        )
+        fix = "set ORDERWRIGHT_REPLICA_URL to the URL of a PostgreSQL standby, or unset the variable"
+        yield Finding.warn("replica", why, fix=fix)
     elif lag_s is None or lag_s > max_lag_s:
         why = "the replica has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
         yield Finding.warn("replica", why, fix=fix)
@@ -150,9 +145,8 @@ def _pooler(status: health_queries.PoolerStatus) -> Iterator[Finding]:
                 "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
                 "until its lease expires"
             )
-            yield Finding.warn(
-                "pooler", why, fix="set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
-            )
+            fix = "set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
+            yield Finding.warn("pooler", why, fix=fix)
         case "passed by":
             yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
         case "none":
@@ -162,11 +156,9 @@ def _pooler(status: health_queries.PoolerStatus) -> Iterator[Finding]:
 def migrations(pending: Sequence[str], diagnosis: health_queries.ServerDiagnosis) -> Iterator[Finding]:
     """Check for pending migrations and for processes that run an older release."""
     if pending:
-        yield Finding.fail(
-            "migrations",
-            f"the database lacks {summarize_migrations(pending)}",
-            fix="apply the migrations with `orderwright migrate up`",
-        )
+        why = f"the database lacks {summarize_migrations(pending)}"
+        fix = "apply the migrations with `orderwright migrate up`"
+        yield Finding.fail("migrations", why, fix=fix)
         return
     yield Finding.ok("migrations", "up to date")
     yield Finding.ok("pgmq", diagnosis.pgmq())
@@ -198,19 +190,17 @@ def broker(status: health_queries.BrokerStatus, kind: str) -> Iterator[Finding]:
         yield Finding.warn("broker", f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
         why = f"{kind}: {len(missing)} queues do not exist yet"
-        yield Finding.warn(
-            "broker",
-            why,
-            fix="start an Orderwright process, such as `orderwright relay`; the process creates the missing "
-            "queues at startup",
+        fix = (
+            "start an Orderwright process, such as `orderwright relay`; the process creates the missing "
+            "queues at startup"
         )
+        yield Finding.warn("broker", why, fix=fix)
     else:
         yield Finding.ok("broker", f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths[DEAD_QUEUE]:
         why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
-        yield Finding.warn(
-            "dead messages", why, fix="start `orderwright dlq-consumer` to store these messages as dead letters"
-        )
+        fix = "start `orderwright dlq-consumer` to store these messages as dead letters"
+        yield Finding.warn("dead messages", why, fix=fix)
 
 
 def _connection_security(status: health_queries.BrokerStatus) -> Iterator[Finding]:
@@ -219,11 +209,8 @@ def _connection_security(status: health_queries.BrokerStatus) -> Iterator[Findin
         yield Finding.warn("broker transport", why, fix="use amqps:// (docs/operations/rabbitmq.md)")
     if guests := status.guest_hosts():
         why = f"Orderwright uses the default guest account at {', '.join(guests)}"
-        yield Finding.warn(
-            "broker user",
-            why,
-            fix="create one broker user per process type with `orderwright broker definitions --passwords FILE`",
-        )
+        fix = "create one broker user per process type with `orderwright broker definitions --passwords FILE`"
+        yield Finding.warn("broker user", why, fix=fix)
 
 
 def projections(statuses: Sequence[ProjectionStatus], leases: Callable[[], Iterable[LeaseRow]]) -> Iterator[Finding]:

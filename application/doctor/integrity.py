@@ -3,30 +3,21 @@
 By default, only recently changed orders are compared. `doctor --verify-all` reads the whole event store.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.feed.reader import LogReader, Progress
+from orderwright.application.feed.reader import LogReader, Progress, sample_latest
 from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader, StockStore
-from orderwright.application.projections.query_interface import Difference
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.application.projections.query_interface import Difference, ProjectionStatus, ReadModels
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
 from orderwright.domain.stock import Ledger, Stock
-from orderwright.domain.streams import split_fulfillment_id
-
-from collections.abc import Iterable
-from dataclasses import replace
-
-from orderwright.application.doctor.findings import Finding
-from orderwright.application.feed.reader import sample_latest
-from orderwright.application.ports.store import EventReader
-from orderwright.application.projections.order_summary import fold_order
-from orderwright.application.projections.query_interface import ProjectionStatus, ReadModels
-from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.streams import require_order_id
+from orderwright.domain.streams import require_order_id, split_fulfillment_id
 
 SAMPLE_CHECK = "order rows"
 SAMPLE_EVENTS = 500
@@ -39,7 +30,7 @@ class Snapshots(StockStore, Protocol):
         """Return a page of the streams that have a snapshot."""
 
 
-def examine_sample(store: EventReader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Iterator[Finding]:
+def examine_sample(store: EventReader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Finding:
     """Detect a corrupted or emptied table from a sample. `--verify-all` compares every row."""
     checkpoint = next(status.position for status in statuses if status.name == "order_summary")
     mismatched = sorted(
@@ -48,9 +39,8 @@ def examine_sample(store: EventReader, models: ReadModels, statuses: Iterable[Pr
     if mismatched:
         why = f"the read model does not match the events for {', '.join(mismatched[:3])}"
         fix = "rebuild the read models with `orderwright replay order_summary stock_levels`"
-        yield Finding.fail(SAMPLE_CHECK, why, fix=fix, promise="P19")
-    else:
-        yield Finding.ok(SAMPLE_CHECK, "the read model rows of recently changed orders match their events", promise="P19")
+        return Finding.fail(SAMPLE_CHECK, why, fix=fix, promise="P19")
+    return Finding.ok(SAMPLE_CHECK, "the read model rows of recently changed orders match their events", promise="P19")
 
 
 def examine_all(
@@ -160,9 +150,8 @@ def _read_models(differences: Sequence[Difference]) -> Finding:
     if differences:
         names = ", ".join(sorted({difference.projection for difference in differences}))
         fix = f"rebuild the read models with `orderwright replay {names.replace(',', '')}`"
-        return Finding.fail(
-            "read models", f"read models do not match the events: rows differ in {names}", fix=fix, promise="P19"
-        )
+        why = f"read models do not match the events: rows differ in {names}"
+        return Finding.fail("read models", why, fix=fix, promise="P19")
     return Finding.ok("read models", "all read model rows match the events", promise="P19")
 
 

@@ -80,11 +80,9 @@ def _backlog(diagnosis: JobDiagnosis, unblocked: JobFilter) -> Iterator[Finding]
         why = f"the oldest job has been due for {jobs.oldest_due_s:.0f} s"
         yield Finding.warn("oldest run", why, fix="start `orderwright run`, or add a worker with `orderwright worker`")
     if jobs.unfunded:
-        yield Finding.fail(
-            "carrier wallet",
-            f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}",
-            fix="add funds to the wallet; the workers then buy the labels within minutes",
-        )
+        why = f"the wallet at the label provider has insufficient funds; labels waiting: {jobs.unfunded}"
+        fix = "add funds to the wallet; the workers then buy the labels within minutes"
+        yield Finding.fail("carrier wallet", why, fix=fix)
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
         yield Finding.warn("orphans", why, fix="start `orderwright relay`, which returns these jobs to the queue")

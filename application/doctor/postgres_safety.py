@@ -52,12 +52,9 @@ def _append_only(*, guarded: bool) -> Finding:
     if guarded:
         why = "the events table rejects UPDATE, DELETE and TRUNCATE"
         return Finding.ok("append-only", why, promise="P41")
-    return Finding.fail(
-        "append-only",
-        "the trigger that makes events append-only is missing or disabled",
-        fix="enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`",
-        promise="P41",
-    )
+    why = "the trigger that makes events append-only is missing or disabled"
+    fix = "enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`"
+    return Finding.fail("append-only", why, fix=fix, promise="P41")
 
 
 def _privileges(unrestricted: Sequence[str]) -> Finding:

@@ -48,10 +48,8 @@ def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
         yield Finding.fail("settings", why, fix=fix)
         return
     yield from _pauses(effective, editor.origins(current))
-    yield _outdated_processes(
-        current.version,
-        {version: count for version, count in live.process_versions().items() if version < current.version},
-    )
+    behind = {version: count for version, count in live.process_versions().items() if version < current.version}
+    yield _outdated_processes(current.version, behind)
 
 
 def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool) -> Iterator[Finding]:
@@ -89,12 +87,10 @@ def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
             f"{sum(behind.values())} processes have not loaded version {version} of the settings; the oldest "
             f"version in use is {min(behind)}"
         )
-        return Finding.warn(
-            "settings", why, fix="if this persists, restart the outdated processes and check their logs"
-        )
-    return Finding.ok(
-        "settings", f"version {version}" if version else "no setting has been changed with `orderwright settings set`"
-    )
+        fix = "if this persists, restart the outdated processes and check their logs"
+        return Finding.warn("settings", why, fix=fix)
+    why = f"version {version}" if version else "no setting has been changed with `orderwright settings set`"
+    return Finding.ok("settings", why)
 
 
 def _attribution(change: Change) -> str:

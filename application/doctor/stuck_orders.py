@@ -103,7 +103,6 @@ def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Findi
             f"the gateway refused to void the authorization for {decode_id(held[0].order_id)}; the "
             f"authorization expires at {held[0].until:%Y-%m-%d %H:%M} UTC"
         )
-        return Finding.warn(
-            "held money", why, fix="ask the payment provider to release the authorized amount", promise="P12"
-        )
+        fix = "ask the payment provider to release the authorized amount"
+        return Finding.warn("held money", why, fix=fix, promise="P12")
     return Finding.ok("held money", "no closed order has an open payment authorization", promise="P12")

@@ -65,9 +65,11 @@ def health_checks(
             "restore": lambda: postgres_safety.recent_restore(storage.store().restores.latest(), storage.store().now()),
             "replica": lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
             "projections": lambda: installation.projections(storage.projections().status(), runtime.coordination.held),
-            integrity.SAMPLE_CHECK: lambda: integrity.examine_sample(
-                storage.store(), storage.read_models().on_primary(), storage.projections().status()
-            ),
+            integrity.SAMPLE_CHECK: lambda: [
+                integrity.examine_sample(
+                    storage.store(), storage.read_models().on_primary(), storage.projections().status()
+                )
+            ],
             "work": lambda: job_queue.examine(
                 storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
             ),
