@@ -13,24 +13,26 @@ The loop handles failures as follows:
 - If another worker has taken over a job, the loop returns its other jobs for the same order to the job queue.
 - If the worker's lease (its time-limited claim on its jobs) has expired, the loop discards all in-memory state and
   reloads from the database.
-- If processing an order raises an exception, the loop retries that order's jobs or moves them to the dead-letter
-  queue. Other orders are not affected.
+- If loading or processing an order raises an exception or crashes the worker, the loop retries that order's jobs or
+  moves them to the dead-letter queue. Other orders are not affected.
 - If a database response is lost, the worker may have claimed jobs without knowing it. The loop therefore finds jobs
   that the worker has claimed but is not executing, and returns them to the job queue. This cleanup also runs
   periodically.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import datetime
 
 import structlog
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import BatchProcessor
-from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions
-from orderwright.application.engine.retry import RetryDecider, is_unexpected
-from orderwright.application.ports.store import AppendResult
-from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.domain.process.core.jobs import Step
+from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions, failure_disposition
+from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry, RetryDecider, is_unexpected
+from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, Meta
+from orderwright.domain.errors import Poison, StoreUnavailable, Transient
+from orderwright.domain.process import StepFailed, process_stream
+from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of, jobs_not_calling
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
 from orderwright.workers.step_worker.dependencies import Dependencies
@@ -38,11 +40,11 @@ from orderwright.workers.step_worker.job_claiming import Claims
 from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, WakeUp
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from orderwright.workers.step_worker.unloadable_orders import crashes_on_load, quarantine_request
 
 log = structlog.get_logger()
 
 MAX_CONFLICTS = 20
+MAX_DEAD_LETTER_CRASHES = 3
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
 Outcome = list[tuple[AdvanceResult, AppendResult]]
 
@@ -176,7 +178,7 @@ class WorkerLoop:
 
     def _quarantine_poison_orders(self, inputs: dict[str, Inputs]) -> dict[str, Inputs]:
         """Quarantine orders that crash the worker even while being dead-lettered. Return the remaining inputs."""
-        for order_id in [order_id for order_id, order_inputs in inputs.items() if crashes_on_load(order_inputs)]:
+        for order_id in [order_id for order_id, order_inputs in inputs.items() if _crashes_on_load(order_inputs)]:
             log.error("order repeatedly crashes workers", order_id=order_id)
             order_inputs = inputs.pop(order_id)
             try:
@@ -269,7 +271,7 @@ class WorkerLoop:
         decider, store, now = self._retry_decider(), self._deps.store, self._deps.store.now()
         decisions = [(job, decider.crashed(job) or decider.decide(error, job, now)) for job in inputs.jobs()]
         try:
-            request = quarantine_request(store, order_id, decisions, now=now, actor=self.settings.name)
+            request = _quarantine_request(store, order_id, decisions, now=now, actor=self.settings.name)
             append_result = store.append([request], holder=self._lease.current)[0]
         except StoreUnavailable:
             self.in_flight.put_back({order_id: inputs})
@@ -325,3 +327,49 @@ class WorkerLoop:
         self.in_flight.needs_resync, self._resynced_at = False, now
         if released:
             log.warning("released untracked jobs after a lost database response", runs=released)
+
+
+def _crashes_on_load(inputs: Inputs) -> bool:
+    """Return whether several attempts to dead-letter a job in the normal way also crashed the worker."""
+    return any(job.crashes > MAX_CRASHES + MAX_DEAD_LETTER_CRASHES for job in inputs.to_start)
+
+
+def _quarantine_request(
+    reader: EventReader, order_id: str, decisions: Sequence[tuple[Job, Retry | GiveUp]], *, now: datetime, actor: str
+) -> AppendRequest:
+    """Build the append request that reschedules or dead-letters these jobs. Raises `StoreUnavailable`.
+
+    For a dead-lettered job, the request also stores a `StepFailed` event if the stream is readable. That event stops
+    the processing of the order until an operator intervenes, for example by running `orderwright dlq retry`.
+    """
+    failed = [_step_failed(job, decision, now) for job, decision in decisions if isinstance(decision, GiveUp)]
+    stream = process_stream(order_id)
+    version = _stream_version(reader, stream) if failed else None
+    cause = decisions[0][0]
+    return AppendRequest(
+        lock=order_id,
+        expected={} if version is None else {stream: version},
+        events=() if version is None else [(stream, event) for event in failed],
+        meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
+        settled=[failure_disposition(decision, job) for job, decision in decisions],
+    )
+
+
+def _step_failed(job: Job, decision: GiveUp, now: datetime) -> StepFailed:
+    key = job.key
+    return StepFailed(
+        step=key.step,
+        part=key.part,
+        ordinal=key.ordinal,
+        attempts=job.attempts,
+        reason=decision.reason,
+        at=now,
+        unknown=decision.unknown,
+    )
+
+
+def _stream_version(reader: EventReader, stream: str) -> int | None:
+    try:
+        return len(reader.read({stream: 0}))
+    except Poison:
+        return None
