@@ -28,8 +28,7 @@ from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.durability_check import log_durability
 from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue
 from orderwright.workers.projector.projector import Projector
-from orderwright.workers.relay.partition_assignment import RelayAssigner
-from orderwright.workers.relay.relay import Relay
+from orderwright.workers.relay.relay import Relay, RelayAssigner
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpQueues
 from orderwright.workers.step_worker.process import UnknownOrderHandler, WorkerProcess
 from orderwright.workers.step_worker.worker import StepWorker

@@ -6,12 +6,15 @@ retry, or an earlier notification was lost.
 The relay sends no notifications for a job type in three cases: an operator has paused the job type, a circuit breaker
 blocks it, or its broker queue already has a backlog.
 
-The relay polls four times a second while any job is due or running. Otherwise, it polls less often. Several relays can
-run at once. A hash of the order ID determines which relay handles a job.
+The relay polls four times a second while any job is due or running. Otherwise, it polls less often.
+
+Several relays can run at once. A hash of the order ID splits the job queue into partitions, and a relay owns a partition
+while it holds that partition's lease (a lock that expires). A separate lease determines which relay requeues the jobs
+of crashed workers.
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -24,14 +27,18 @@ from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
 from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.leases.balancer import PartitionBalancer
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import JobQueue
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.job_dependencies import JobFilter, jobs_not_calling
-from orderwright.workers.relay.partition_assignment import Assignment
 
 log = structlog.get_logger()
+
+SWEEP = "sweep"
 
 
 class RelayStore(JobQueue, Protocol):
@@ -57,6 +64,19 @@ class RelaySettings:
     limit: int = 2000
     backlog_threshold: int = 50
     fallback_interval_s: float = 5.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Assignment:
+    """A relay's partitions (None means all), and whether it requeues the jobs of crashed workers (`sweeps`)."""
+
+    partitions: PartitionSet | None = None
+    sweeps: bool = True
+
+    @property
+    def is_standby(self) -> bool:
+        """Whether the relay owns no partitions."""
+        return self.partitions is not None and not self.partitions.owned
 
 
 class Relay:
@@ -173,3 +193,44 @@ class Relay:
 
     def _has_backlog(self, step: Step) -> bool:
         return (self._backlog(step) or 0) >= self._settings.backlog_threshold
+
+
+class RelayAssigner:
+    """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe.
+
+    Leases only avoid duplicate work. A relay marks a job in the database before it notifies workers, so two relays
+    never send the same notification.
+
+    If a lease has no owner, the other relays do its work after a delay. If the lease store is unavailable, every relay
+    does all the work. Relays notice a change in the number of partitions within a second.
+    """
+
+    def __init__(
+        self, leases: LeaseManager, partitions: Callable[[], int], *, rebalance_interval_s: float = 0.5
+    ) -> None:
+        self._takeover_after = leases.time
+        self._partitions = partitions
+        self._partition_count = 1
+        self._balancer = PartitionBalancer(
+            leases, "relay", self._lease_names, rebalance_interval_s=rebalance_interval_s
+        )
+
+    def __call__(self) -> Assignment:
+        """Return the current assignment."""
+        try:
+            held = self._balancer.held()
+        except StoreUnavailable:
+            return Assignment()
+        owned = frozenset(int(name) for name in held if name != SWEEP)
+        if len(owned) >= self._partition_count:
+            return Assignment(sweeps=SWEEP in held)
+        partition_set = PartitionSet(partitions=self._partition_count, owned=owned, takeover_after=self._takeover_after)
+        return Assignment(partitions=partition_set, sweeps=SWEEP in held)
+
+    def close(self) -> None:
+        """Release all leases."""
+        self._balancer.close()
+
+    def _lease_names(self) -> Sequence[str]:
+        self._partition_count = self._partitions()
+        return [*map(str, range(self._partition_count)), SWEEP]

@@ -8,8 +8,7 @@ from orderwright.application.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.domain.process.core.jobs import JobKey as Key
-from orderwright.workers.relay.partition_assignment import Assignment, RelayAssigner
-from orderwright.workers.relay.relay import Relay, RelaySettings
+from orderwright.workers.relay.relay import Assignment, Relay, RelayAssigner, RelaySettings
 from tests.kit.memory.clock import Clock
 from tests.kit.memory.leases import MemoryLeases
 from tests.kit.shop.faulty_stores import FaultyMemory
