@@ -219,8 +219,7 @@ class Webhooks(DatabaseBackedFactory):
     def processor(self, send_wakeups: "SendWakeUps", *, poll_provider: bool = False) -> "InboxProcessor":
         """Build the worker that processes the inbox. Its command handler needs no access to customer keys."""
         from orderwright.application.commands.handler import CommandHandler
-        from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-        from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
+        from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 
         store = self._storage.store()
         context = AdapterContext(self._settings, self._exit_stack, store.payment_bindings, store.carrier_shipments)

@@ -5,10 +5,13 @@ a payment webhook, it also adds a job that fetches the payment's status from the
 
 The jobs get the current status from the external service, not from the webhook's content. It is therefore harmless if
 webhooks arrive twice, late or in the wrong sequence.
+
+This module also polls the payment provider's API (Stripe), and adds each event that it finds to the inbox. Orders
+therefore receive payment updates even if a webhook is lost or the shop has not set up webhooks.
 """
 
-from collections.abc import Callable, Collection, Sequence
-from datetime import timedelta
+from collections.abc import Callable, Collection, Iterable, Sequence
+from datetime import datetime, timedelta
 from threading import Thread
 from typing import Protocol
 
@@ -34,8 +37,15 @@ POLL_INTERVAL_S = 5.0
 PRUNE_EVERY_ROUNDS = 720
 MAX_ATTEMPTS = 80
 MAX_BACKOFF_S = 3_600
+PROVIDER_POLL_INTERVAL = timedelta(minutes=1)
+OVERLAP = timedelta(minutes=5)
+"""An event may appear in the list after newer ones. The inbox drops the duplicates."""
 
 PAYMENT_STEPS = (*filter(is_payment, Step), Step.SURCHARGE)
+
+
+ListEvents = Callable[[datetime], Iterable[tuple[datetime, WebhookEvent]]]
+"""Lists the events since a time, in any order, each with its creation time at the provider."""
 
 
 class WebhookInbox(Protocol):
@@ -48,6 +58,12 @@ class WebhookInbox(Protocol):
     def delete_expired(self) -> int: ...
 
     def expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]: ...
+
+    def add(self, webhook: WebhookEvent) -> bool: ...
+
+    def claim_cursor(self, interval: timedelta) -> datetime | None: ...
+
+    def advance_cursor(self, position: datetime) -> None: ...
 
 
 class _RetryLaterError(Exception):
@@ -185,3 +201,13 @@ class InboxProcessor:
         self._send_wakeups([(step, order_id) for step in expedited])
         if is_running:
             raise _RetryLaterError("a request for this order is in progress")
+
+
+def catch_up(inbox: WebhookInbox, list_events: ListEvents, interval: timedelta = PROVIDER_POLL_INTERVAL) -> None:
+    """Store new events, then advance the cursor. Do nothing if any worker began a poll within `interval`."""
+    if (position := inbox.claim_cursor(interval)) is None:
+        return
+    for created, event in list_events(position - OVERLAP):
+        inbox.add(event)
+        position = max(position, created)
+    inbox.advance_cursor(position)

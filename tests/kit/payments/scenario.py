@@ -31,8 +31,7 @@ from orderwright.domain.values import OrderLine, by_line
 from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
-from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.orders import an_order
 from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle

@@ -6,8 +6,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright.domain.errors import Transient
-from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-from orderwright.workers.incoming_webhooks.missed_event_polling import catch_up
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up
 from tests.kit.shop.faulty_stores import FaultyPostgres
 from tests.kit.shop.pipeline import drive
 from tests.kit.shop.stripe import TOTAL, StripePipeline
