@@ -6,7 +6,7 @@ fixed allowance permits some retries even when traffic is low. When the budget i
 retries.
 """
 
-from collections import defaultdict, deque
+from collections import Counter, defaultdict
 from collections.abc import Callable
 
 SLICE_S = 10.0
@@ -20,37 +20,28 @@ class RetryBudget:
         self._clock = clock
         self.share = share  # the fraction of calls that may be retries
         self._floor = floor
-        self._calls: dict[str, _Window] = defaultdict(_Window)
-        self._retries: dict[str, _Window] = defaultdict(_Window)
+        self._calls = defaultdict[str, Counter[int]](Counter)  # by service and ten-second slice
+        self._retries = defaultdict[str, Counter[int]](Counter)
 
     def record_call(self, dependency: str) -> None:
         """Record a call."""
-        self._calls[dependency].add(self._slice())
+        self._calls[dependency][self._slice()] += 1
 
     def may_retry(self, dependency: str) -> bool:
         """Consume one retry from the budget. Return False if the budget is exhausted."""
         now = self._slice()
-        if self._retries[dependency].total(now) >= self._floor + self.share * self._calls[dependency].total(now):
+        allowed = self._floor + self.share * _total_of_last_minute(self._calls[dependency], now)
+        if _total_of_last_minute(self._retries[dependency], now) >= allowed:
             return False
-        self._retries[dependency].add(now)
+        self._retries[dependency][now] += 1
         return True
 
     def _slice(self) -> int:
         return int(self._clock() // SLICE_S)
 
 
-class _Window:
-    """A sliding one-minute counter with ten-second buckets."""
-
-    def __init__(self) -> None:
-        self._slices: deque[list[int]] = deque()
-
-    def add(self, now: int) -> None:
-        if not self._slices or self._slices[-1][0] != now:
-            self._slices.append([now, 0])
-        self._slices[-1][1] += 1
-
-    def total(self, now: int) -> int:
-        while self._slices and self._slices[0][0] <= now - SLICES:
-            self._slices.popleft()
-        return sum(count for _, count in self._slices)
+def _total_of_last_minute(counts: Counter[int], now: int) -> int:
+    """Delete the counts of earlier slices, and return the sum of the others."""
+    for expired in [number for number in counts if number <= now - SLICES]:
+        del counts[expired]
+    return counts.total()

@@ -12,7 +12,8 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, InvalidStateError
+from contextlib import suppress
 from dataclasses import asdict
 
 import structlog
@@ -120,7 +121,6 @@ class StepWorker:
         self._settings = settings
         self._latest_settings = settings
         self._result: Future[bool] = Future()
-        self._result_lock = threading.Lock()
         self._stop = threading.Event()
         self._stop_deadline = float("inf")
 
@@ -180,16 +180,14 @@ class StepWorker:
         return thread
 
     def _set_result(self, drained: bool) -> None:  # noqa: FBT001 - the result of `run`
-        with self._result_lock:
-            if not self._result.done():
-                self._result.set_result(drained)
+        with suppress(InvalidStateError):  # a thread has already failed
+            self._result.set_result(drained)
 
     def fail(self, error: BaseException) -> None:
         """Stop the worker because one of its threads, or a thread that it depends on, has failed."""
         log.error("worker thread failed", thread=threading.current_thread().name, exc_info=error)
-        with self._result_lock:
-            if not self._result.done():
-                self._result.set_exception(error if isinstance(error, Exception) else ThreadDied(repr(error)))
+        with suppress(InvalidStateError):  # the first result or error stays
+            self._result.set_exception(error if isinstance(error, Exception) else ThreadDied(repr(error)))
         self.stop()
 
     def _check_progress(self, loop_thread: threading.Thread) -> None:
