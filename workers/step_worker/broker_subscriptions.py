@@ -10,34 +10,23 @@ worker unsubscribes from a step's queue in two cases:
 """
 
 from collections.abc import Callable, Iterable
-from typing import Protocol
 
 from orderwright.application.ports.messaging import Consumer
 from orderwright.domain.process.core.jobs import Step
 
 
-class WakeUpSource(Protocol):
-    """The source of a worker's wake-up messages."""
+class WakeUpSource:
+    """The source of a worker's wake-up messages. This base class is for callers that put them directly into the mailbox."""
 
     def is_connected(self) -> bool:
         """Return whether wake-ups can currently reach the worker."""
-
-    def restrict_to(self, steps: frozenset[Step]) -> None:
-        """Deliver wake-ups for these steps only."""
-
-
-class UnfilteredWakeUps:
-    """Null `WakeUpSource` for callers that put wake-ups directly into the mailbox."""
-
-    def is_connected(self) -> bool:
-        """Return True; there is no connection to lose."""
         return True
 
     def restrict_to(self, steps: frozenset[Step]) -> None:
-        """Do nothing; wake-ups are not filtered."""
+        """Deliver wake-ups for these steps only. The base class filters nothing."""
 
 
-class WakeUpQueues:
+class WakeUpQueues(WakeUpSource):
     """`WakeUpSource` backed by one broker queue per step. Not thread-safe."""
 
     def __init__(self, consumer: Consumer, steps: frozenset[Step], queue_of: Callable[[str], str]) -> None:

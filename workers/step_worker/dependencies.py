@@ -18,7 +18,7 @@ from orderwright.application.ports.store import JobQueue
 from orderwright.domain.outside import Request
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.restore import Restore
-from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
 
@@ -60,7 +60,7 @@ class Dependencies:
     lease: WorkerLease
     breakers: Breakers
     grants: Grants
-    wakeups: WakeUpSource = field(default_factory=UnfilteredWakeUps)
+    wakeups: WakeUpSource = field(default_factory=WakeUpSource)
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
     telemetry: Telemetry = NO_TELEMETRY
     job_limits: Callable[[], Mapping[str, int]] = dict

@@ -28,7 +28,7 @@ from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
 from orderwright.domain.personal import NoteEncryptor
-from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps, WakeUpSource
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
 from orderwright.workers.step_worker.job_claiming import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.lease import WorkerLease
@@ -110,7 +110,7 @@ class StepWorker:
             lease=self.lease,
             breakers=breakers,
             grants=self._grants,
-            wakeups=wakeups or UnfilteredWakeUps(),
+            wakeups=wakeups or WakeUpSource(),
             prepare=prepare,
             job_limits=self.calls.job_limits,
             has_backlog=self.calls.has_backlog,

@@ -12,7 +12,7 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Lea
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey, Step
-from orderwright.workers.step_worker.broker_subscriptions import UnfilteredWakeUps
+from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
 from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from tests.kit.shop.faulty_stores import AFTER, BEFORE
 from tests.kit.shop.pipeline import PostgresPipeline, drive, expedite_runs, loop_until, running_workers, step_once
@@ -296,7 +296,7 @@ def test_backlog_without_wakeups_is_processed_without_pauses(shop: PostgresPipel
         await_that(lambda: shop.closed(*orders), "with a pause after each batch it takes a minute")
 
 
-class DisconnectableWakeUps(UnfilteredWakeUps):
+class DisconnectableWakeUps(WakeUpSource):
     """Wake-up source that can simulate a lost broker connection."""
 
     disconnected = False
