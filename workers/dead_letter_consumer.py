@@ -78,7 +78,10 @@ class DeadLetterConsumer:
             log.warning("failed to delete abandoned reply queues", reason=error.reason)
 
     def _handle(self, inbound: Inbound) -> None:
-        message = self._flag_invalid_signature(inbound, to_stored_message(inbound))
+        message = to_stored_message(inbound)
+        problem = self._check_signature(inbound)
+        if problem is not None:  # any publisher could have written the stated reason
+            message = replace(message, reason=f"signature invalid ({problem}); unverified reason: {message.reason}")
         reach("before_bury")
         try:
             dead_letter_id = self._store_with_fallback(message)
@@ -94,13 +97,6 @@ class DeadLetterConsumer:
         log.warning(
             "dead letter stored", letter=dead_letter_id, queue=message.origin, size=message.size, reason=message.reason
         )
-
-    def _flag_invalid_signature(self, inbound: Inbound, message: RejectedMessage) -> RejectedMessage:
-        """Flag the stated reason if the signature is invalid, since any publisher could have written it."""
-        reason = self._check_signature(inbound)
-        if reason is None:
-            return message
-        return replace(message, reason=f"signature invalid ({reason}); unverified reason: {message.reason}")
 
     def _store_with_fallback(self, message: RejectedMessage) -> int:
         try:

@@ -11,21 +11,18 @@ checks.
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 import msgspec
 import structlog
 
 from orderwright.application.concurrency.polling import PollingLoop
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort, NullHeartbeat
+from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.workers.alerts import throttling
 from orderwright.workers.alerts.email_rendering import render_email
 from orderwright.workers.alerts.scanner import ScanResult
-
-if TYPE_CHECKING:
-    from orderwright.application.leases.manager import Lease, LeaseManager
 
 log = structlog.get_logger()
 
@@ -40,7 +37,7 @@ class AlertWorker:
     def __init__(
         self,
         channel: AlertChannel,
-        leases: Callable[[str], "LeaseManager"],
+        leases: Callable[[str], LeaseManager],
         *,
         hour: int,
         run_scan: Callable[[], ScanResult],

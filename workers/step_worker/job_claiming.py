@@ -318,7 +318,8 @@ class SuspectedPoisonJobs:
             self._first_claim_at = now
         if now - self._first_claim_at <= SESSION_S and self._claim(steps):
             return True
-        self._end_session(now)
+        self.isolating = False
+        self._next_poll_at = now + max(self.settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))
         return False
 
     def probe(self, steps: Sequence[Step]) -> int:
@@ -352,7 +353,3 @@ class SuspectedPoisonJobs:
         if job is not None:
             self._in_flight.begin([job])
         return job is not None
-
-    def _end_session(self, now: float) -> None:
-        self.isolating = False
-        self._next_poll_at = now + max(self.settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))

@@ -107,12 +107,9 @@ class UnknownOrderHandler:
             except Empty:
                 continue
             try:
-                self._check_orders(inbound, orders)
+                unknown = self._find_unknown(orders)
+                if unknown:
+                    more = f" and {len(unknown) - 1} more" if len(unknown) > 1 else ""
+                    self._dead_letter(inbound, f"unknown order {unknown[0]!r}{more}")
             except (StoreUnavailable, BrokerUnavailable) as error:
                 log.info("failed to check a wake-up for unknown orders", reason=error.reason)
-
-    def _check_orders(self, inbound: Inbound, orders: Sequence[str]) -> None:
-        unknown = self._find_unknown(orders)
-        if unknown:
-            more = f" and {len(unknown) - 1} more" if len(unknown) > 1 else ""
-            self._dead_letter(inbound, f"unknown order {unknown[0]!r}{more}")
