@@ -15,7 +15,6 @@ from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.returns import events
-from orderwright.domain.returns.label import ReturnLabelRequested
 from orderwright.domain.returns.state import Return, Returns, ReturnStatus, evolve, status_after
 from orderwright.domain.values import Units, by_line
 
@@ -106,7 +105,7 @@ class RequestLabel(ReturnCommand, frozen=True, kw_only=True):
             raise _wrong_status(item, "get a label")
         if item.label.requested and not item.label.error:
             return []
-        return [ReturnLabelRequested(**asdict(self))]
+        return [events.ReturnLabelRequested(**asdict(self))]
 
 
 class Receive(ReturnCommand, frozen=True, kw_only=True):

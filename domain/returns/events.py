@@ -2,14 +2,14 @@
 
 from datetime import datetime
 from enum import StrEnum
+from typing import Literal
 
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
-from orderwright.domain.returns.label import LabelEvent
-from orderwright.domain.shipping import ParcelDetails
+from orderwright.domain.shipping import ParcelDetails, describe_cost
 from orderwright.domain.values import Money, Units
 
 
@@ -219,6 +219,93 @@ class ReplacementLinked(TimelineEvent, frozen=True, kw_only=True, omit_defaults=
         return f"replacement for return {self.number} of order {decode_id(self.order_id)}"
 
 
+# --- the prepaid shipping label that a customer uses to return goods ---
+
+
+class ReturnLabelRequested(TimelineEvent, frozen=True, kw_only=True):
+    """A return label was requested. A worker buys it once the return is approved."""
+
+    number: int
+    by: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"return {self.number} gets a label if it is approved"
+
+
+class ReturnLabelCallStarted(TimelineEvent, frozen=True, kw_only=True):
+    """A worker is about to buy a return label or request a refund for one.
+
+    `address` identifies the customer's address: 0 is the original shipping address, 1 the first change, and so on.
+    """
+
+    number: int
+    operation: Literal["buy", "refund"]
+    key: str
+    address: int
+    at: datetime
+
+    def summary(self) -> str:
+        return f"request to {self.operation} the label for return {self.number}, key {self.key}"
+
+
+class ReturnLabelPurchased(TimelineEvent, frozen=True, kw_only=True):
+    """A return label was purchased. Its file is stored under `key`."""
+
+    number: int
+    key: str
+    tracking: str
+    carrier: str
+    tracking_url: str
+    cost: Money
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label for return {self.number}: {self.carrier} {self.tracking}, {describe_cost(self.cost)}"
+
+
+class ReturnLabelRefunded(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier refunded the label of a cancelled return."""
+
+    number: int
+    key: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label for return {self.number} refunded"
+
+
+class ReturnLabelFailed(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier rejected the purchase or the refund of a return label with the error `code`."""
+
+    number: int
+    key: str
+    code: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"label request for return {self.number} rejected ({self.code})"
+
+
+class ReturnLabelCallNotDone(TimelineEvent, frozen=True, kw_only=True):
+    """An operator confirmed that a return label request had no effect. The next request uses a new idempotency key."""
+
+    number: int
+    key: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"an operator confirmed that the call had no effect, key {self.key}"
+
+
+LabelEvent = (
+    ReturnLabelRequested
+    | ReturnLabelCallStarted
+    | ReturnLabelPurchased
+    | ReturnLabelRefunded
+    | ReturnLabelFailed
+    | ReturnLabelCallNotDone
+)
 ReturnEvent = (
     ReturnRequested
     | ClaimOpened

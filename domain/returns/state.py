@@ -4,13 +4,13 @@ from collections import Counter
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
+from typing import assert_never
 
 from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.returns import events
-from orderwright.domain.returns.label import ReturnLabel, evolve_label
 from orderwright.domain.values import Units, by_line
 
 
@@ -23,6 +23,17 @@ class ReturnStatus(StrEnum):
     CANCELLED = "cancelled"
     RECEIVED = "received"
     SETTLED = "settled"
+
+
+class ReturnLabel(Struct, frozen=True, kw_only=True):
+    """A return's label. `calls` counts the carrier calls, `open` is pending, and `error` is the latest rejection."""
+
+    requested: bool = False
+    calls: int = 0
+    open: events.ReturnLabelCallStarted | None = None
+    purchased: events.ReturnLabelPurchased | None = None
+    refunded: bool = False
+    error: str = ""
 
 
 class Return(Struct, frozen=True, kw_only=True):
@@ -172,6 +183,24 @@ def evolve(returns: Returns, event: events.ReturnEvent) -> Returns:
             item = replace(returns.by_number[event.number], settlement=event)
         case _:  # an event of the return's label
             item = returns.by_number[event.number]
-            item = replace(item, label=evolve_label(item.label, event))
+            item = replace(item, label=_evolve_label(item.label, event))
     item = replace(item, status=status_after(event) or item.status)
     return replace(returns, by_number={**returns.by_number, event.number: item})
+
+
+def _evolve_label(label: ReturnLabel, event: events.LabelEvent) -> ReturnLabel:
+    match event:
+        case events.ReturnLabelRequested():
+            return replace(label, requested=True, error="")
+        case events.ReturnLabelCallStarted():
+            return replace(label, open=event, calls=label.calls + 1)
+        case events.ReturnLabelPurchased():
+            return replace(label, open=None, purchased=event)
+        case events.ReturnLabelRefunded():
+            return replace(label, open=None, refunded=True)
+        case events.ReturnLabelFailed():
+            return replace(label, open=None, error=event.code)
+        case events.ReturnLabelCallNotDone():
+            return replace(label, open=None)
+        case _:
+            assert_never(event)

@@ -16,7 +16,7 @@ from orderwright.domain.process import CommentAdded, OrderView
 from orderwright.domain.process.core.events import StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.job_descriptions import describe_job
-from orderwright.domain.returns.label import ReturnLabelCallNotDone, ReturnLabelCallStarted
+from orderwright.domain.returns import ReturnLabelCallNotDone, ReturnLabelCallStarted
 from orderwright.entrypoints.web.dashboard.display_text import email_description, sentence, status
 
 _CALL_EVENTS = (

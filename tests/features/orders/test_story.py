@@ -19,7 +19,7 @@ from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.returns.label import ReturnLabelRequested
+from orderwright.domain.returns import ReturnLabelRequested
 from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import order_story
 from orderwright.infrastructure.serialization.codec import decode

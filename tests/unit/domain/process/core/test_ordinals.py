@@ -12,8 +12,7 @@ from orderwright.domain import outside, returns
 from orderwright.domain import payment as payments
 from orderwright.domain.process import Template, steps
 from orderwright.domain.process.core.jobs import Job, JobKey, Step
-from orderwright.domain.returns.label import ReturnLabel
-from orderwright.domain.returns.state import Return, ReturnStatus
+from orderwright.domain.returns.state import Return, ReturnLabel, ReturnStatus
 from orderwright.entrypoints.web.dashboard.display_text import email_description
 from tests.kit.domain.refunds import begin, respond, with_refund
 from tests.kit.orders import CUPS, NOON, POT, an_order, assigned, eur, units, waiting
