@@ -14,7 +14,7 @@ from typing import Literal, Protocol
 
 from msgspec import Struct
 
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.events import OrderPlaced
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted

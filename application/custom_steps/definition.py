@@ -12,7 +12,7 @@ import msgspec
 
 from orderwright.application.custom_steps.step_order import StepOrder
 from orderwright.application.user_code import import_object
-from orderwright.domain.custom_steps.planned_step import PlannedStep, Point, TimeoutAction
+from orderwright.domain.custom_steps.events import PlannedStep, Point, TimeoutAction
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.holds import NAME_FORMAT, is_valid_name
 

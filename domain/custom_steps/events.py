@@ -1,15 +1,32 @@
-"""Events of an order's custom steps. They are stored in the order's process stream."""
+"""The stored definition of a custom step, and the events of an order's custom steps in its process stream."""
 
 from datetime import datetime
-from typing import Literal
+from typing import Literal, get_args
 
-from orderwright.domain.custom_steps.planned_step import PlannedStep, TimeoutAction
+from msgspec import Struct
+
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units
 
+Point = Literal["authorize", "allocate", "dispatch", "close"]
+"""The built-in step that a custom step precedes, in pipeline order."""
+POINTS: tuple[Point, ...] = get_args(Point)
+TimeoutAction = Literal["hold", "cancel", "continue"]
 WithdrawalCause = Literal["cancelled", "changed", "retried"]
+
+
+class PlannedStep(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+    """A custom step as it was defined when the order was checked. The worker finds its code by `name`."""
+
+    name: str
+    before: Point
+    has_run: bool = False  # it has code to call; otherwise it only waits for a signal
+    has_undo: bool = False
+    personal_data: bool = False  # it receives the customer's data, so an address change repeats it
+    timeout_s: int | None = None
+    on_timeout: TimeoutAction = "hold"
 
 
 class CustomStepsPlanned(TimelineEvent, frozen=True, kw_only=True):

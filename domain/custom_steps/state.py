@@ -7,7 +7,6 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.custom_steps import events
-from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep
 from orderwright.domain.personal import Note
 
 Status = Literal["planned", "running", "waiting", "done", "skipped", "refused", "timed_out", "undoing", "cancelled"]
@@ -42,7 +41,7 @@ class Run(Struct, frozen=True, kw_only=True):
 class CustomSteps(Struct, frozen=True, kw_only=True):
     """The planned steps, and their runs by (name, parcel). Signals can create a run before its step is planned."""
 
-    planned: tuple[PlannedStep, ...] = ()
+    planned: tuple[events.PlannedStep, ...] = ()
     runs: Mapping[tuple[str, int], Run] = field(default_factory=dict)
 
     def run(self, name: str, parcel: int) -> Run:
@@ -61,7 +60,7 @@ def evolve(steps: CustomSteps, event: events.CustomStepEvent) -> CustomSteps:
 
 def _earlier_data(steps: CustomSteps, started: events.CustomStepStarted) -> dict[str, Note]:
     """Return the data of the steps at earlier points, by name."""
-    points = {step.name: POINTS.index(step.before) for step in steps.planned}
+    points = {step.name: events.POINTS.index(step.before) for step in steps.planned}
     own_point = points.get(started.name, 0)
     data_by_name = {}
     for step in steps.planned:

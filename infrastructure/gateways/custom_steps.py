@@ -12,7 +12,7 @@ from orderwright.application.custom_steps.definition import CustomStep, StepResu
 from orderwright.application.custom_steps.functions import call_function, select_steps
 from orderwright.application.custom_steps.step_order import StepOrder, step_order
 from orderwright.application.diagnostics.failpoints import reach
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.errors import Misconfigured, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CallCustomStep, CustomStepResult, StepSubject
 from orderwright.domain.outside_text import quote

@@ -12,7 +12,7 @@ from orderwright.domain.custom_steps.events import CustomStepStarted as CustomSt
 from orderwright.domain.custom_steps.events import CustomStepTimedOut as CustomStepTimedOut
 from orderwright.domain.custom_steps.events import CustomStepUndone as CustomStepUndone
 from orderwright.domain.custom_steps.events import CustomStepWithdrawn as CustomStepWithdrawn
-from orderwright.domain.custom_steps.planned_step import PlannedStep as PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep as PlannedStep
 from orderwright.domain.dead_letter_events import MessageDiscarded as MessageDiscarded
 from orderwright.domain.dead_letter_events import MessageEdited as MessageEdited
 from orderwright.domain.dead_letter_events import MessageRestored as MessageRestored

@@ -8,8 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from orderwright.domain.custom_steps.events import WithdrawalCause
-from orderwright.domain.custom_steps.planned_step import POINTS, PlannedStep, Point
+from orderwright.domain.custom_steps.events import POINTS, PlannedStep, Point, WithdrawalCause
 from orderwright.domain.custom_steps.state import Run
 from orderwright.domain.order.editing import origins
 from orderwright.domain.order.events import OrderPlaced

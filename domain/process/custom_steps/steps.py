@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.custom_steps import events
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, cancel_unshipped
 from orderwright.domain.process.core.jobs import JobKey

@@ -10,7 +10,7 @@ from orderwright import CustomStep, StepOrder, StepResult
 from orderwright.application.commands.command import Command
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
 from orderwright.application.orders.commands import ChangeAddress
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.custom_steps import CustomStepCaller
 from tests.faults.simulation.step_checks import StepChecker

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Literal
 
-from orderwright.domain.custom_steps.planned_step import PlannedStep
+from orderwright.domain.custom_steps.events import PlannedStep
 from tests.faults.simulation.seeded_random import seeded_rng
 
 MAX_RATES: Mapping[str, float] = {

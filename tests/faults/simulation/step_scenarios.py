@@ -4,7 +4,7 @@ from dataclasses import replace
 from random import Random
 from typing import get_args
 
-from orderwright.domain.custom_steps.planned_step import PlannedStep, Point, TimeoutAction
+from orderwright.domain.custom_steps.events import PlannedStep, Point, TimeoutAction
 from tests.faults.simulation.scenario import Scenario, plan_of, scenario_for
 from tests.faults.simulation.seeded_random import seeded_rng
 
