@@ -30,6 +30,8 @@ WAITING_FOR_GATEWAY = "the order is waiting for the payment gateway's response t
 class PaymentCommand(Struct, frozen=True, kw_only=True):
     """A request to start a payment operation, or to record a result that the gateway or an operator reported."""
 
+    at: datetime
+
     def decide(self, payment: Payment) -> Events:
         """Return the new events; none if the command was already applied. Raises `CommandRefused`."""
         raise NotImplementedError
@@ -50,7 +52,6 @@ class StartAuthorization(PaymentCommand, frozen=True, kw_only=True):
 
     order_id: str
     amount: Money
-    at: datetime
     token: str = ""
 
     def decide(self, payment: Payment) -> Events:
@@ -70,7 +71,6 @@ class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
     reference: str
     amount: Money
     expires_at: datetime
-    at: datetime
     one_capture: bool = False  # the gateway releases the rest after the first capture
     one_use: bool = False  # the payment method cannot be charged again
     taken: str = ""
@@ -88,7 +88,6 @@ class RecordAuthorized(PaymentCommand, frozen=True, kw_only=True):
 class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):
     code: str
     hard: bool  # this payment method must not be retried
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         operation = pending_operation(payment, "authorize")
@@ -100,8 +99,6 @@ class RecordDeclined(PaymentCommand, frozen=True, kw_only=True):
 
 class RecordExpiring(PaymentCommand, frozen=True, kw_only=True):
     """Record that the authorization will expire before the next capture, or was closed by the previous one."""
-
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         if payment.open or not payment.holds_money():
@@ -115,7 +112,6 @@ class AskAgain(PaymentCommand, frozen=True, kw_only=True):
     Without `always`, it is refused if no payment has failed, and does nothing if the authorization has already lapsed.
     """
 
-    at: datetime
     always: bool = False
 
     def decide(self, payment: Payment) -> Events:
@@ -144,7 +140,6 @@ class StartCapture(PaymentCommand, frozen=True, kw_only=True):
     fulfillment_id: str
     amount: Money
     allowance: Money
-    at: datetime
     last: bool = False
     along: tuple[events.ParcelShare, ...] = ()
 
@@ -181,7 +176,6 @@ class RecordCaptured(PaymentCommand, frozen=True, kw_only=True):
     fulfillment_id: str
     reference: str
     amount: Money
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         operation = pending_operation(payment, "capture")
@@ -203,7 +197,6 @@ class RecordCaptured(PaymentCommand, frozen=True, kw_only=True):
 class RecordCaptureRefused(PaymentCommand, frozen=True, kw_only=True):
     fulfillment_id: str
     code: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         operation = pending_operation(payment, "capture")
@@ -220,7 +213,6 @@ class SettleParcel(PaymentCommand, frozen=True, kw_only=True):
     how: events.Settlement
     by: str
     note: Note
-    at: datetime
     was_cancelled: bool = False  # the goods shipped although they were cancelled
     repaid: int = 0  # the minor units of `amount` that the customer had paid in advance and has got back
 
@@ -253,7 +245,6 @@ class StartVoid(PaymentCommand, frozen=True, kw_only=True):
     """Record that the authorization's remainder or, without one, an unused checkout payment is about to be voided."""
 
     order_id: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         if payment.remainder() <= 0 and not payment.unused:
@@ -268,7 +259,6 @@ class StartVoid(PaymentCommand, frozen=True, kw_only=True):
 
 class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
     reference: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         operation = pending_operation(payment, "void")
@@ -283,7 +273,6 @@ class RecordVoided(PaymentCommand, frozen=True, kw_only=True):
 
 class RecordVoidRefused(PaymentCommand, frozen=True, kw_only=True):
     code: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         operation = pending_operation(payment, "void")
@@ -299,7 +288,6 @@ class RecordUnknown(PaymentCommand, frozen=True, kw_only=True):
     """Record that the outcome of the pending operation is unknown."""
 
     reason: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         pending = payment.open
@@ -310,8 +298,6 @@ class RecordUnknown(PaymentCommand, frozen=True, kw_only=True):
 
 class RecordNotDone(PaymentCommand, frozen=True, kw_only=True):
     """Record an operator's confirmation that the pending operation had no effect."""
-
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         pending = payment.open
@@ -324,7 +310,6 @@ class RequestSync(PaymentCommand, frozen=True, kw_only=True):
     """Request that the payment be read from the provider. A read that is in progress is repeated."""
 
     reason: str
-    at: datetime
 
     def decide(self, payment: Payment) -> Events:
         return [events.PaymentSyncRequested(reason=self.reason, at=self.at)]
@@ -336,7 +321,6 @@ class RecordDispute(PaymentCommand, frozen=True, kw_only=True):
     reference: str
     amount: Money
     reason: str
-    at: datetime
     lost: bool | None = None
     refund: str = ""  # the ID of the refund with which the provider paid the dispute, if any
 

@@ -4,9 +4,7 @@ Each parcel has its own capture, so a refund is split into "shares", one for eac
 approved refunds never exceed the captured amount, so repeated or concurrent requests cannot refund money twice.
 """
 
-from datetime import datetime
-
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.money_formatting import format_money
@@ -23,7 +21,6 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     reason: events.RefundReason
     by: str
     note: Note
-    at: datetime
     units: tuple[Units, ...] = ()
     shipping: int = 0
     request_digest: str = events.NO_KEY  # the gateway keeps it, so that the request can be recognized after a restore
@@ -73,7 +70,6 @@ class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that the share with this `ordinal` is about to be sent to the gateway."""
 
     ordinal: int
-    at: datetime
 
     def decide(self, payment: Payment) -> commands.Events:
         """Start the call. A share that failed after it was issued is not sent again until an operator retries it."""
@@ -95,7 +91,6 @@ class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
 class RecordRefunded(commands.PaymentCommand, frozen=True, kw_only=True):
     reference: str
     amount: Money
-    at: datetime
 
     def decide(self, payment: Payment) -> commands.Events:
         operation = commands.pending_operation(payment, "refund")
@@ -103,46 +98,31 @@ class RecordRefunded(commands.PaymentCommand, frozen=True, kw_only=True):
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
         operation.insist_on(self.amount, "refunded")
-        refunded = events.Refunded(
-            key=operation.key,
-            number=number,
-            fulfillment_id=parcel,
-            reference=self.reference,
-            amount=self.amount,
-            at=self.at,
-        )
-        return [refunded]
+        return [events.Refunded(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
 
 
 class RecordRefundPending(commands.PaymentCommand, frozen=True, kw_only=True):
     """Record that the gateway accepted a refund and will pay it later."""
 
     reference: str
-    at: datetime
 
     def decide(self, payment: Payment) -> commands.Events:
         operation = commands.pending_operation(payment, "refund")
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
-        pending = events.RefundPending(
-            key=operation.key, number=number, fulfillment_id=parcel, reference=self.reference, at=self.at
-        )
-        return [pending]
+        return [events.RefundPending(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
 
 
 class RecordRefundRefused(commands.PaymentCommand, frozen=True, kw_only=True):
     code: str
-    at: datetime
 
     def decide(self, payment: Payment) -> commands.Events:
         operation = commands.pending_operation(payment, "refund")
         if operation is None:
             return []
         number, parcel, _ = payment.share_of(operation.ordinal)
-        return [
-            events.RefundRefused(key=operation.key, number=number, fulfillment_id=parcel, code=self.code, at=self.at)
-        ]
+        return [events.RefundRefused(key=operation.key, number=number, fulfillment_id=parcel, **asdict(self))]
 
 
 class RecordBounced(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -150,7 +130,6 @@ class RecordBounced(commands.PaymentCommand, frozen=True, kw_only=True):
 
     reference: str
     code: str
-    at: datetime
 
     def decide(self, payment: Payment) -> commands.Events:
         for number, parcel, share in payment.shares():
@@ -173,7 +152,6 @@ class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     how: events.RefundEnd
     by: str
     note: Note
-    at: datetime
     fulfillment_id: str | None = None
 
     def decide(self, payment: Payment) -> commands.Events:
