@@ -201,13 +201,9 @@ class StockReconciler:
                 self.used_streams.update(stock_stream(event.warehouse, item.sku) for item in event.units)
             case fulfillments.StoodDown() | fulfillments.HandedOver() | fulfillments.ShipmentAccepted():
                 self.parcels.pop(entity_id, None)  # it was cancelled or has shipped
-            case (
-                fulfillments.UnitsTakenOut(units=units)
-                | fulfillments.ShortPicked(units=units)
-                | fulfillments.UnitsSplitOff(units=units)
-            ):
+            case fulfillments.UnitsTakenOut() | fulfillments.ShortPicked() | fulfillments.UnitsSplitOff():
                 parcel = self.parcels[entity_id]
-                self.parcels[entity_id] = structs.replace(parcel, units=subtract_units(parcel.units, units))
+                self.parcels[entity_id] = structs.replace(parcel, units=subtract_units(parcel.units, event.units))
             case fulfillments.UnitsRestored(units=units) | fulfillments.UnitsAdded(units=units):
                 parcel = self.parcels[entity_id]
                 self.parcels[entity_id] = structs.replace(parcel, units=add_units(parcel.units, units))
