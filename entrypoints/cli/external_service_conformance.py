@@ -6,8 +6,9 @@ type.
 
 import json
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import asdict
+from itertools import tee
 from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
@@ -97,13 +98,12 @@ def check(  # noqa: PLR0913 - one parameter per option
         checks = list(CHECKS[name])
         if name == "carrier" and hasattr(gateway.carrier, "unmatched_rates"):
             checks.append(allowed_rates_check(gateway.unmatched_rates))
-        states: set[str] = set()
-        results = _collect_states(run_checks(checks, runner), states)
+        results, printed = tee(run_checks(checks, runner))  # each result is printed as soon as its check ends
         if cli.output_format == "table":
             _print_results(results)
         else:
             cli.rows(map(asdict, results), [])
-    return FAILED if "fail" in states else 0
+    return FAILED if any(result.state == "fail" for result in printed) else 0
 
 
 @command(app, "openapi")
@@ -111,9 +111,7 @@ def openapi(
     _cli: Cli,
     name: Annotated[
         Name | None,
-        typer.Argument(
-            help="print the OpenAPI document for this type of external service (default: all types)", show_default=False
-        ),
+        typer.Argument(help="print the OpenAPI document for this type of external service (default: all types)"),
     ] = None,
 ) -> None:
     """Print the OpenAPI 3.1 specification that a custom HTTP service must implement."""
@@ -129,12 +127,6 @@ def _require_test_mode(mode: str, *, is_test: bool) -> None:
         raise Misconfigured(
             "the service does not report that it is in test mode; if you are sure that it is a sandbox, pass --sandbox"
         )
-
-
-def _collect_states(results: Iterable["CheckResult"], states: set[str]) -> Iterator["CheckResult"]:
-    for result in results:
-        states.add(result.state)
-        yield result
 
 
 def _print_results(results: Iterable["CheckResult"]) -> None:

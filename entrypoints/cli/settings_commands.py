@@ -1,6 +1,7 @@
 """`orderwright settings`: view, change and roll back runtime settings. Changes take effect without a restart."""
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -13,7 +14,7 @@ from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
     from orderwright.application.ports.settings_store import Change
-    from orderwright.application.settings.editor import Difference, Edit
+    from orderwright.application.settings.editor import Difference, Edit, Values
 
 app = group(
     "settings",
@@ -48,7 +49,6 @@ Expect = Annotated[
         help="apply the change only if the settings are still at this version number, to avoid overwriting a "
         "concurrent change",
         min=0,
-        show_default=False,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the change without storing it")]
@@ -110,13 +110,8 @@ def set_values(
     from orderwright.application.settings.editor import assign
 
     pairs = [_parse_assignment(text) for text in assignments]
-
-    def edit(values: Any) -> Any:  # noqa: ANN401 - a JSON document
-        for name, text in pairs:
-            values = assign(values, name, text)
-        return values
-
-    _change(cli, edit, reason, expect, dry_run=dry_run)
+    edits = [partial(assign, name=name, text=text) for name, text in pairs]
+    _change(cli, edits, reason, expect, dry_run=dry_run)
 
 
 @command(app, "unset", data=True)
@@ -136,12 +131,8 @@ def unset(
     """Remove values set with `settings set`, so that each process uses its startup configuration again."""
     from orderwright.application.settings.editor import remove
 
-    def edit(values: Any) -> Any:  # noqa: ANN401 - a JSON document
-        for name in names:
-            values = remove(values, name)
-        return values
-
-    _change(cli, edit, reason, expect, dry_run=dry_run)
+    edits = [partial(remove, name=name) for name in names]
+    _change(cli, edits, reason, expect, dry_run=dry_run)
 
 
 @command(app, "rollback", data=True)
@@ -149,7 +140,7 @@ def rollback(cli: Cli, version: Version, reason: Reason, expect: Expect = None, 
     """Restore the settings of an earlier version. The rollback is recorded as a new version."""
     with cli.runtime() as runtime:
         old = runtime.live_settings.editor().at(version)
-    _change(cli, lambda _: old.values, reason, expect, dry_run=dry_run)
+    _change(cli, [lambda _: old.values], reason, expect, dry_run=dry_run)
 
 
 @command(app, "restore", data=True)
@@ -228,8 +219,13 @@ def watch(
             last_version = revision.version
 
 
-def _change(cli: Cli, edit: "Edit", reason: str, expect: int | None, *, dry_run: bool) -> None:
+def _change(cli: Cli, edits: Sequence["Edit"], reason: str, expect: int | None, *, dry_run: bool) -> None:
     from orderwright.application.settings.editor import differences
+
+    def edit(values: "Values") -> "Values":
+        for apply in edits:
+            values = apply(values)
+        return values
 
     explanation = required_reason(reason)
     with cli.runtime() as runtime:
