@@ -40,7 +40,6 @@ Duration = Annotated[
         "--for",
         help="how long to override the circuit breaker, such as 90s, 10m or 2h (default: until you run "
         "`breakers auto`)",
-        show_default=False,
     ),
 ]
 

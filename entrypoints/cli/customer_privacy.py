@@ -42,10 +42,10 @@ app = group(
 )
 
 CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's customer ID")]
-Email = Annotated[str | None, typer.Option(help="select the customer by email address", show_default=False)]
+Email = Annotated[str | None, typer.Option(help="select the customer by email address")]
 Guest = Annotated[
     str | None,
-    typer.Option("--order", help="select a customer who has no account by the ID of their order", show_default=False),
+    typer.Option("--order", help="select a customer who has no account by the ID of their order"),
 ]
 Confirmed = Annotated[
     list[int] | None,
@@ -53,7 +53,6 @@ Confirmed = Annotated[
         "--dead-letter",
         metavar="ID",
         help="include this dead letter, which the command listed as a possible match; can be repeated",
-        show_default=False,
     ),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="show what would change, without changing anything")]
@@ -81,7 +80,6 @@ def erase(  # noqa: PLR0913 - one parameter per option
             max=36_500,
             help="apply a retention period: erase all customers whose orders have had no activity for this many days, "
             "and resolved dead letters of that age",
-            show_default=False,
         ),
     ] = None,
     again: Annotated[

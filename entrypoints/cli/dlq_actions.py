@@ -45,21 +45,8 @@ PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key"
 MAX_SHOWN = 20
 _MAX_BODY_BYTES = 4 * 1024 * 1024
 
-Selection = Annotated[
-    list[str] | None,
-    typer.Argument(
-        metavar="ID... | FILTER...", help=f"dead letter IDs or, with --all-matching, {FILTER_HELP}", show_default=False
-    ),
-]
 Reason = Annotated[
     str, typer.Option("--reason", help="an explanation, stored with the change (required)", show_default=False)
-]
-Limit = Annotated[
-    int | None,
-    typer.Option(help="with --all-matching: maximum number of dead letters to process", min=1, show_default=False),
-]
-Rate = Annotated[
-    str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min", show_default=False)
 ]
 
 
@@ -67,13 +54,19 @@ Rate = Annotated[
 class BulkOptions:
     """The command-line options of a bulk action. An invalid rate raises `Usage`."""
 
-    selection: Selection = None
+    selection: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="ID... | FILTER...", help=f"dead letter IDs or, with --all-matching, {FILTER_HELP}"),
+    ] = None
     reason: Reason = ""
     all_matching: Annotated[
         bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")
     ] = False
-    limit: Limit = None
-    rate: Rate = None
+    limit: Annotated[
+        int | None,
+        typer.Option(help="with --all-matching: maximum number of dead letters to process", min=1),
+    ] = None
+    rate: Annotated[str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min")] = None
     dry_run: DryRun = False
     yes: Yes = False
 
@@ -132,7 +125,6 @@ def resolve(
         typer.Option(
             "--happened/--did-not-happen",
             help="whether the external service performed the operation",
-            show_default=False,
         ),
     ] = None,
     reference: Annotated[
@@ -171,7 +163,7 @@ def edit(
     dead_letter_id: DeadLetterId,
     file: Annotated[
         Path | None,
-        typer.Option(help="file with the new message body; pass - to read standard input", show_default=False),
+        typer.Option(help="file with the new message body; pass - to read standard input"),
     ] = None,
     reason: Reason = "",
     then_retry: Annotated[

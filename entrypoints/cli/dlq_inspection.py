@@ -48,7 +48,7 @@ app = group(
 )
 
 FILTER_HELP = "filters such as `step=capture since=2h`; `orderwright dlq --help` lists all filters"
-FilterTerms = Annotated[list[str] | None, typer.Argument(metavar="[FILTER]...", help=FILTER_HELP, show_default=False)]
+FilterTerms = Annotated[list[str] | None, typer.Argument(metavar="[FILTER]...", help=FILTER_HELP)]
 DeadLetterId = Annotated[int, typer.Argument(metavar="ID", help="dead letter ID, as shown by `dlq list`", min=1)]
 
 LIST_COLUMNS = ["id", "state", "kind", "where", "order_id", "attempts", "deaths", "group", "died_at", "reason"]
@@ -133,7 +133,7 @@ def show(cli: Cli, letter_id: DeadLetterId) -> None:
 def export(
     cli: Cli,
     terms: FilterTerms = None,
-    limit: Annotated[int | None, typer.Option(help="maximum number of dead letters", min=1, show_default=False)] = None,
+    limit: Annotated[int | None, typer.Option(help="maximum number of dead letters", min=1)] = None,
 ) -> None:
     """Export dead letters as JSON Lines with base64 bodies. The output may contain customer names and addresses."""
     cli.echo("note: message bodies and headers may contain personal data; store the export securely")

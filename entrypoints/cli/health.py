@@ -20,7 +20,6 @@ RuntimeDir = Annotated[
         "--runtime-dir",
         help="directory that contains the heartbeat file of the process to check (environment variable: "
         f"{heartbeat_probes.RUNTIME_DIR_VARIABLE})",
-        show_default=False,
     ),
 ]
 

@@ -144,7 +144,6 @@ def cancel_incoming(
         typer.Option(
             "--lost/--returned",
             help="required for a transfer: write the units off, or put them back into the sending warehouse's stock",
-            show_default=False,
         ),
     ] = None,
 ) -> int:

@@ -13,34 +13,30 @@ from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.parcels import Number, app
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
-Problem = Annotated[
-    ParcelProblem | None,
-    typer.Option(help="what happened to the parcel; not needed if the carrier already reported the problem"),
-]
-Affected = Annotated[
-    list[str] | None,
-    typer.Option(
-        help="lost, damaged or returned units, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1 "
-        "(default: the whole parcel)"
-    ),
-]
-Restock = Annotated[
-    bool,
-    typer.Option(
-        "--restock",
-        help="put the parcel's goods back into stock; use this option if the parcel came back to the warehouse",
-    ),
-]
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Claim:
     """The options that say what happened to which goods."""
 
     parcel: Number = None
-    problem: Problem = None
-    line: Affected = None
-    restock: Restock = False
+    problem: Annotated[
+        ParcelProblem | None,
+        typer.Option(help="what happened to the parcel; not needed if the carrier already reported the problem"),
+    ] = None
+    line: Annotated[
+        list[str] | None,
+        typer.Option(
+            help="lost, damaged or returned units, as LINE:QUANTITY, such as 2:1 for order line 2, quantity 1 "
+            "(default: the whole parcel)"
+        ),
+    ] = None
+    restock: Annotated[
+        bool,
+        typer.Option(
+            "--restock",
+            help="put the parcel's goods back into stock; use this option if the parcel came back to the warehouse",
+        ),
+    ] = False
 
     def arguments(self) -> dict[str, Any]:
         lines = parse_lines(self.line)

@@ -89,7 +89,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: Annotated[
-        list[str] | None, typer.Argument(metavar="[ORDER]...", help="order IDs; omit with --file", show_default=False)
+        list[str] | None, typer.Argument(metavar="[ORDER]...", help="order IDs; omit with --file")
     ] = None,
     file: Annotated[
         Path | None,

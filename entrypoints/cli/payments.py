@@ -30,7 +30,6 @@ def refund(  # noqa: PLR0913 - one parameter per option
         str | None,
         typer.Option(
             help="amount to refund, as a decimal (5.00) or in minor currency units such as cents (500)",
-            show_default=False,
         ),
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="refund everything that can still be refunded")] = False,
