@@ -14,13 +14,11 @@ from werkzeug.utils import redirect
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
 from orderwright.entrypoints.web.dashboard import item_wording, products, rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
-from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
-from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
+from orderwright.entrypoints.web.dashboard.views import Caches, Page, Redirect, RequestContext, Route, ViewResult
 from orderwright.entrypoints.web.legacy_urls import current_parameters, current_path
 
 if TYPE_CHECKING:
@@ -60,11 +58,12 @@ class Dashboard:
 
     def __init__(self, runtime: "Runtime", startup_key: str = "") -> None:
         self._startup_key = startup_key
-        self._services = DashboardServices(runtime)
+        self._runtime = runtime
+        self._caches = Caches(runtime)
 
     @cached_property
     def _authenticator(self) -> Authenticator:
-        return Authenticator(self._services.users, self._services.runtime.settings, self._startup_key)
+        return Authenticator(self._runtime.web_users(), self._runtime.settings, self._startup_key)
 
     def startup_path(self) -> str:
         """Return the path of the startup link.
@@ -73,14 +72,14 @@ class Dashboard:
         server.
         """
         try:
-            has_no_users = self._services.users.is_empty()
+            has_no_users = self._runtime.web_users().is_empty()
         except Transient:
             has_no_users = True
         return f"/?key={self._authenticator.key}" if has_no_users else "/"
 
     def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
         environ["PATH_INFO"] = current_path(environ.get("PATH_INFO", ""))
-        zone = self._services.runtime.settings.zone
+        zone = self._runtime.settings.zone
         with _Request(environ) as request:  # closes uploaded files
             response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ), zone))
         for name, value in SECURITY_HEADERS.items():
@@ -112,7 +111,7 @@ class Dashboard:
         builder.request.form = current_parameters(builder.request.form)
         builder.user = self._authenticator.authenticate(builder.request)
         if name in PUBLIC_ROUTES or builder.user is None:
-            return Login(self._authenticator, self._services.users).handle(builder, name)
+            return Login(self._authenticator, self._runtime.web_users()).handle(builder, name)
         route = BY_NAME[name]
         if not builder.user.role.includes(route.required_role):
             raise Forbidden(
@@ -121,7 +120,7 @@ class Dashboard:
         if values.get("order_id") == ORDER_IN_QUERY:
             values = {**values, "order_id": builder.request.args.get("order", ORDER_IN_QUERY)}
         builder.form_action = builder.url(name, **values)
-        context = RequestContext(request=builder.request, user=builder.user, services=self._services)
+        context = RequestContext(request=builder.request, user=builder.user, runtime=self._runtime, caches=self._caches)
         builder.protect = partial(item_wording.protect_user_texts, context, values.values())
         result = _call_view(route, context, values)
         if isinstance(result, Page):

@@ -14,14 +14,14 @@ from orderwright.domain.event_summary_formatting import format_count
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
 from orderwright.entrypoints.web.dashboard.pick_list import list_parameters
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 
 def preview(context: RequestContext) -> ViewResult:
     """Show what shipping the selected parcels would do."""
     if not (shipments := _selected(context)):
         return Redirect("Select the parcels to ship first.", "warehouse", list_parameters(context), is_warning=True)
-    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor, asks_packer=True)
+    shipper = BatchShipper(handler=context.runtime.handler(), actor=context.user.actor, asks_packer=True)
     return _page(context, shipper.plan(shipments), is_preview=True)
 
 
@@ -29,7 +29,7 @@ def ship(context: RequestContext) -> ViewResult:
     """Ship the parcels that are still as the preview showed them, and list the others."""
     form, key = context.request.form, idempotency_key(context.request)
     shipments = [replace(s, previewed=form.get(f"digest-{s.order_id}/{s.parcel}", "")) for s in _selected(context)]
-    shipper = BatchShipper(handler=context.services.handler, actor=context.user.actor, key=key, asks_packer=True)
+    shipper = BatchShipper(handler=context.runtime.handler(), actor=context.user.actor, key=key, asks_packer=True)
     results = []
     for plan in shipper.plan(shipments):
         try:
@@ -60,7 +60,7 @@ def _page(context: RequestContext, plans: list[PlannedShipment], *, is_preview: 
     texts += [text for plan in plans if plan.question for text in plan.question.texts()]
     skus = {units.sku for plan in shipped for units in plan.result.effect.units}
     data = {
-        "product_names": product_names(context, texts) | context.services.runtime.queries.products.names(skus),
+        "product_names": product_names(context, texts) | context.runtime.queries.products.names(skus),
         "is_preview": is_preview,
         "plans": plans,
         "shipped": [(plan, describe_totals([plan.result.effect])) for plan in shipped],

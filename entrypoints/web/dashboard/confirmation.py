@@ -25,7 +25,7 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.values import Units
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id
 from orderwright.entrypoints.web.dashboard.formatting import verbatim
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 TIMES = "\N{MULTIPLICATION SIGN}"
 _GOODS = ("units", "stock", "incoming", "added", "out_of_stock")
@@ -95,7 +95,7 @@ def confirm_command(  # noqa: PLR0913 - one argument per part of the review page
     key = idempotency_key(context.request)
 
     def dry_run() -> Preview | Redirect:
-        result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
+        result = context.runtime.handler().execute(command, actor=context.user.actor, key=key, dry_run=True)
         if repeat and result.status is Status.DUPLICATE and not context.request.form["confirmed"]:
             raise repeat
         if not result.applied:
@@ -119,7 +119,7 @@ def run_command(
 ) -> Redirect:
     """Run a command once per form, and add its effect to the success message."""
     key = idempotency_key(context.request)
-    result = context.services.handler.execute(command, actor=context.user.actor, key=key, expect=expect)
+    result = context.runtime.handler().execute(command, actor=context.user.actor, key=key, expect=expect)
     return _report(context, command, result, success, action)
 
 
@@ -166,9 +166,9 @@ def _with_names(
 ) -> Effect:
     """Return a copy for display, with `Name (SKU)` for each SKU. An order's own names come before the latest ones."""
     skus = {item.sku for field in _GOODS for item in getattr(effect, field)}
-    names = context.services.runtime.queries.products.names(skus)
+    names = context.runtime.queries.products.names(skus)
     if skus and isinstance(command, OrderCommand):
-        lines = context.services.handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number()
+        lines = context.runtime.handler().load_order(parse_id(command.order_id)).view.placed.lines_by_number()
         names |= {decode_id(line.sku): line.name for line in lines.values() if line.name}
     names |= entered or {}
 

@@ -17,9 +17,8 @@ from orderwright.domain.process.custom_steps import progress, signals
 from orderwright.domain.process.custom_steps.progress import Task
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_id, required_reason
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 if TYPE_CHECKING:
     from orderwright.application.custom_steps.queries import OrderStep
@@ -31,7 +30,7 @@ ALL_STEPS = "*"
 
 def index(context: RequestContext) -> Page:
     """List the steps that have started and are not finished, by order ID. A page holds `PAGE_SIZE` orders."""
-    queries, name, after = context.services.runtime.queries, context.query_param("step"), context.query_param("after")
+    queries, name, after = context.runtime.queries, context.query_param("step"), context.query_param("after")
     unfinished = queries.unfinished_steps(after=parse_id(after, "after") if after else "")
     started = (step for step in unfinished if step.status != "planned" and name in {None, step.name})
     orders: list[list[OrderStep]] = [
@@ -97,7 +96,7 @@ def retry(context: RequestContext, order_id: str) -> ViewResult:
 
 
 def _load(context: RequestContext, order_id: str) -> OrderView:
-    return context.services.runtime.queries.order_detail.get(parse_id(order_id)).view
+    return context.runtime.queries.order_detail.get(parse_id(order_id)).view
 
 
 def _names_run(context: RequestContext, view: OrderView, task: Task) -> bool:

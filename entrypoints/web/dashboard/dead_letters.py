@@ -16,9 +16,8 @@ from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.display_text import STEPS
 from orderwright.entrypoints.web.dashboard.form_parsing import choice, required_reason
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 PAGE_SIZE = 25
 MAX_BODY_BYTES = 4_000
@@ -51,10 +50,8 @@ def bulk_operations(criteria: Filter) -> Sequence[BulkOperation]:
 
 def index(context: RequestContext) -> Page:
     """List matching dead letters, by cause and newest first. The state filter defaults to open."""
-    manager, text = context.services.dead_letters, context.query_param("q") or context.request.form.get("q", "")
-    criteria = parse_filter(
-        text, now=context.services.runtime.queries.now(), zone=context.services.runtime.settings.zone
-    )
+    manager, text = context.runtime.dead_letter_manager(), context.query_param("q") or context.request.form.get("q", "")
+    criteria = parse_filter(text, now=context.runtime.queries.now(), zone=context.runtime.settings.zone)
     before = context.query_param("before") or ""
     records = manager.page(criteria, after=int(before) if before.isdecimal() else 0, limit=PAGE_SIZE, newest=True)
     dry_runs = {dry_run.letter: dry_run for dry_run in manager.dry_run([record.id for record in records])}
@@ -72,10 +69,10 @@ def index(context: RequestContext) -> Page:
 def show(context: RequestContext, dead_letter_id: int) -> Page:
     """Show a dead letter. Its message body is shown only on request and requires the operate role."""
     revealed = context.reveals_personal_data()
-    detail = context.services.runtime.queries.dead_letter.get(dead_letter_id, personal_data=revealed)
+    detail = context.runtime.queries.dead_letter.get(dead_letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry
     if revealed:
-        context.services.users.log_data_access(context.user.actor, [f"dead letter {dead_letter_id}"])
+        context.runtime.web_users().log_data_access(context.user.actor, [f"dead letter {dead_letter_id}"])
     is_unknown = detail.resolution == "unknown_outcome"
     data = {
         "record": record,
@@ -103,22 +100,22 @@ def decision_form(name: str, context: RequestContext, dead_letter_id: int) -> Pa
 
 def retry(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Requeue the failed job or message."""
-    return _redirect_or_raise(context.services.dead_letters.retry([dead_letter_id], operator(context))[0])
+    return _redirect_or_raise(context.runtime.dead_letter_manager().retry([dead_letter_id], operator(context))[0])
 
 
 def discard(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Close a dead letter without retrying it."""
-    return _redirect_or_raise(context.services.dead_letters.discard([dead_letter_id], operator(context))[0])
+    return _redirect_or_raise(context.runtime.dead_letter_manager().discard([dead_letter_id], operator(context))[0])
 
 
 def restore(context: RequestContext, dead_letter_id: int) -> Redirect:
     """Reopen a discarded dead letter."""
-    return _redirect_or_raise(context.services.dead_letters.restore([dead_letter_id], operator(context))[0])
+    return _redirect_or_raise(context.runtime.dead_letter_manager().restore([dead_letter_id], operator(context))[0])
 
 
 def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
     """Record the outcome of an external operation, as verified by the operator."""
-    form, manager = context.request.form, context.services.dead_letters
+    form, manager = context.request.form, context.runtime.dead_letter_manager()
     happened = {"yes": True, "no": False}.get(form.get("happened", ""))
     if happened is None:
         raise CommandRefused(
@@ -192,10 +189,10 @@ def process_batch(context: RequestContext) -> Page:
     notices failures before many dead letters are affected. The bulk action includes only dead letters that existed when
     it started.
     """
-    form, manager = context.request.form, context.services.dead_letters
+    form, manager = context.request.form, context.runtime.dead_letter_manager()
     operation, actor, text = choice(context.request, "operation", BulkOperation), operator(context), form.get("q", "")
-    until = _until(context.request) or context.services.runtime.queries.now()
-    criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
+    until = _until(context.request) or context.runtime.queries.now()
+    criteria = parse_filter(text, now=until, zone=context.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
         raise CommandRefused(
             f"cannot {operation} dead letters in this state: to be retried or discarded, a dead letter must be open; "

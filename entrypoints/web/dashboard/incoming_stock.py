@@ -11,16 +11,15 @@ from orderwright.domain.id_encoding import validate_id
 from orderwright.entrypoints.web.dashboard import stock, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 _KEY = ("warehouse", "sku", "delivery")
 
 
 def index(context: RequestContext) -> Page:
     """List the outstanding units by warehouse, SKU and delivery, with keyset pagination."""
-    queries = context.services.runtime.queries
+    queries = context.runtime.queries
     filters = {name: validate_id(value, name) for name in _KEY if (value := context.query_param(name))}
     cursor = {
         f"after_{name}": validate_id(value, name) for name in _KEY if (value := context.query_param(f"after_{name}"))
@@ -53,7 +52,7 @@ def line_form(name: str, context: RequestContext) -> Page:
     warehouse, sku, delivery = (context.request.form.get(key) or context.query_param(key) or "" for key in _KEY)
     if (line := _line(context, warehouse, sku, delivery)) is None:
         raise CommandRefused(f"no units of {sku} in delivery {delivery} are outstanding, so nothing was changed")
-    names = context.services.runtime.queries.products.names([line.sku])
+    names = context.runtime.queries.products.names([line.sku])
     return Page(f"forms/{name}.html", {"line": line, "names": names})
 
 
@@ -98,7 +97,7 @@ def transfer(context: RequestContext) -> ViewResult:
 
 
 def _line(context: RequestContext, warehouse: str, sku: str, delivery: str) -> DeliveryRow | None:
-    rows = context.services.runtime.queries.stock.deliveries(
+    rows = context.runtime.queries.stock.deliveries(
         warehouse=validate_id(warehouse, "warehouse"),
         sku=parse_id(sku, "sku"),
         delivery=validate_id(delivery, "delivery"),

@@ -15,7 +15,7 @@ from orderwright.application.queries.display_formatting import describe_service
 from orderwright.domain.errors import Transient
 from orderwright.domain.process.core.attention_item import ActionName, Kind
 from orderwright.entrypoints.web.dashboard.formatting import protect, readable
-from orderwright.entrypoints.web.dashboard.request_context import RequestContext
+from orderwright.entrypoints.web.dashboard.views import RequestContext
 
 _BEFORE_SKU = r"(?:(?<=[0-9] [x\N{MULTIPLICATION SIGN}] )|(?<=waits for )|(?<=lacks )|(?<=stock of )|(?<=can ship )|^(?=.* replaced a download))"
 _END_OF_SKU = r"(?=[,.;:)]?(?: |$))"
@@ -46,7 +46,7 @@ def product_names(context: RequestContext, sentences: Iterable[str]) -> dict[str
         for start in re.finditer(_BEFORE_SKU, sentence):
             rest = sentence[start.end() :]
             skus |= {rest[: end.start()] for end in re.finditer(_END_OF_SKU, rest) if 0 < end.start() <= _LONGEST_SKU}
-    return {sku: product.name for sku, product in context.services.runtime.queries.products.known(skus).items()}
+    return {sku: product.name for sku, product in context.runtime.queries.products.known(skus).items()}
 
 
 def protect_user_texts(context: RequestContext, path: Iterable[object], sentence: str) -> str:

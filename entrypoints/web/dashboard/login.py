@@ -8,7 +8,7 @@ from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.auth import KEY_COOKIE, SECURE_SESSION_COOKIE, SESSION_COOKIE, Authenticator
-from orderwright.entrypoints.web.dashboard.request_context import Page
+from orderwright.entrypoints.web.dashboard.views import Page
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import WebUsers

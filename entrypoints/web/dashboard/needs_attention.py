@@ -11,16 +11,15 @@ from orderwright.domain.process.core.attention_item import Item, Kind
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route, ViewResult, action_routes
 
 PAGE_SIZE = 50
 
 
 def index(context: RequestContext) -> Page:
     """List the open items, optionally of one kind."""
-    query, name = context.services.runtime.queries.attention, context.query_param("kind")
+    query, name = context.runtime.queries.attention, context.query_param("kind")
     kind, lag_s = one_of(Kind, name, "kind") if name else None, query.lag_s()
     page = query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after"))
     items = [for_staff(item) for item in page.items]
@@ -30,7 +29,7 @@ def index(context: RequestContext) -> Page:
         "page": page._replace(items=items),
         "names": context.customer_names(item.order_id for item in page.items if item.order_id),
         "product_names": product_names(context, [f"{item.problem} {item.action}" for item in items]),
-        "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
+        "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
     }
     is_refresh = "X-Refresh" in context.request.headers  # the day costs more, so the browser refreshes it less often
@@ -39,7 +38,7 @@ def index(context: RequestContext) -> Page:
 
 def today(context: RequestContext) -> Page:
     """Show only the figures of the shop's day."""
-    runtime = context.services.runtime
+    runtime = context.runtime
     return Page("today.html", {"today": runtime.queries.shop_day(), "zone": runtime.settings.zone})
 
 
@@ -59,7 +58,7 @@ def dismiss(context: RequestContext, order_id: str) -> ViewResult:
     details = []
     if item := _item(context, order_id):
         names = product_names(context, [item.problem])
-        details.append(in_shop_words(context.services.runtime.settings.zone, item.problem, names))
+        details.append(in_shop_words(context.runtime.settings.zone, item.problem, names))
     return confirm_on_order(context, command, "Dismissed.", "Dismiss the problem", details=details)
 
 
@@ -72,7 +71,7 @@ def settle(context: RequestContext, order_id: str) -> ViewResult:
 
 def _item(context: RequestContext, order_id: str) -> Item | None:
     key = context.request.form.get("item") or context.query_param("item")
-    order = context.services.runtime.queries.order_detail.get(parse_id(order_id))
+    order = context.runtime.queries.order_detail.get(parse_id(order_id))
     return next((item for item in order.attention if item.key == key), None)
 
 

@@ -20,8 +20,7 @@ from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amoun
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import form_lines
 from orderwright.entrypoints.web.dashboard.products import with_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
-from orderwright.entrypoints.web.dashboard.route_types import action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult, action_routes
 
 MAX_FORM_LINES = 100
 NEW_ROWS = (1, 2, 3)
@@ -35,7 +34,7 @@ _CHANGED = (
 
 def form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the order's unshipped lines, with the revision on which the edit will be based."""
-    order = with_names(context, context.services.runtime.queries.order_detail.get(parse_id(order_id)))
+    order = with_names(context, context.runtime.queries.order_detail.get(parse_id(order_id)))
     view = order.view
     data = {
         "order_id": order_id,
@@ -51,7 +50,7 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
 
 def edit(context: RequestContext, order_id: str) -> ViewResult:
     """Request the edit after confirmation. If the order has changed since the form was shown, report a conflict."""
-    request, handler = context.request, context.services.handler
+    request, handler = context.request, context.runtime.handler()
     currency, numbers = handler.currency(parse_id(order_id)), _filled(request, "line")
     removed = {number: whole_number(request, f"line_{number}_remove", maximum=MAX_QUANTITY) for number in numbers}
     command = EditOrder(
@@ -86,12 +85,12 @@ def _require_names(context: RequestContext, order_id: str) -> None:
     As with `require_known_skus`, a program that omits the fields `accepted:NAME` gets no check.
     """
     request = context.request
-    lines = context.services.handler.load_order(parse_id(order_id)).view.placed.lines_by_number().values()
+    lines = context.runtime.handler().load_order(parse_id(order_id)).view.placed.lines_by_number().values()
     named = {decode_id(line.sku) for line in lines if line.name}
     for match in filter(None, map(_SKU_FIELD.fullmatch, request.form)):
         sku = _text(request, match[1] + "sku")
         is_unnamed = sku and sku not in named and not _text(request, match[1] + "name")
-        if named and is_unnamed and not context.services.runtime.queries.products.names([sku]):
+        if named and is_unnamed and not context.runtime.queries.products.names([sku]):
             reason = f"{sku} has no name yet; enter the name for emails and the packing slip"
             raise CommandRefused(reason, field=match[1] + "name")
 

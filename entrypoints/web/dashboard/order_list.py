@@ -27,10 +27,9 @@ from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.orders import current_total
 from orderwright.entrypoints.web.dashboard.reports import csv_download
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.search import matching_lists
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 
 PAGE_SIZE = 50
 MAX_EXPORT_ROWS = 20_000
@@ -51,7 +50,7 @@ TABS: Mapping[str, Mapping[str, str]] = {
 
 def index(context: RequestContext) -> Page:
     """List orders, newest first, with the reasons why any of them needs attention."""
-    queries, revealed = context.services.runtime.queries, context.reveals_personal_data()
+    queries, revealed = context.runtime.queries, context.reveals_personal_data()
     errors, orders = {}, []
     try:
         criteria = _criteria(context)
@@ -63,7 +62,7 @@ def index(context: RequestContext) -> Page:
     except CommandRefused as error:
         errors = field_errors(error)
     if revealed:
-        context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
+        context.runtime.web_users().log_data_access(context.user.actor, ["customer IDs in the order list"])
     number = context.query_param("number")
     params = {name: value for name in (*FILTERS, *OTHER_PARAMETERS) if (value := context.query_param(name))}
     tab = next((title for title, own in TABS.items() if own and own.items() <= params.items()), "All")
@@ -84,7 +83,7 @@ def index(context: RequestContext) -> Page:
         "shows_names": context.shows_personal_data(),
         "names": context.customer_names(order.summary.order_id for order in orders),
         "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
-        "has_custom_steps": bool(context.services.runtime.settings.custom_steps),
+        "has_custom_steps": bool(context.runtime.settings.custom_steps),
         "behind_s": queries.pipeline.behind_s(),
     }
     return Page("orders.html", data, 409 if errors else 200)
@@ -94,7 +93,7 @@ def _order_views(context: RequestContext, orders: list[OrderSummary]) -> dict[st
     """Load the order streams of the rows that need prices or the shipping service, which the read model lacks."""
     views = {}
     streams = {order_stream(parse_id(order.order_id)): NO_STREAM for order in orders if _needs_view(order)}
-    events = context.services.runtime.queries.event_log.read(streams) if streams else ()
+    events = context.runtime.queries.event_log.read(streams) if streams else ()
     for order_id, rows in groupby(events, key=lambda row: require_order_id(row.stream)):
         views[id_encoding.decode_id(order_id)] = view_of(order_id, list(rows))
     return views
@@ -107,12 +106,12 @@ def _needs_view(order: OrderSummary) -> bool:
 
 def export(context: RequestContext) -> Response:
     """Download the filtered list as CSV, in major units and without personal data."""
-    orders = list(context.services.runtime.queries.orders.find(_criteria(context), limit=MAX_EXPORT_ROWS + 1))
+    orders = list(context.runtime.queries.orders.find(_criteria(context), limit=MAX_EXPORT_ROWS + 1))
     if len(orders) > MAX_EXPORT_ROWS:
         raise CommandRefused(
             f"cannot export the list, because more than {MAX_EXPORT_ROWS} orders match: choose a shorter date range"
         )
-    zone = context.services.runtime.settings.zone
+    zone = context.runtime.settings.zone
     rows = (_export_row(order.summary, zone) for order in orders)
     return csv_download("orders.csv", (*EXPORT_TEXTS, *EXPORT_AMOUNTS), rows)
 
@@ -134,7 +133,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
     if customers and "@" in customers:  # orders in storage format 1 have the shop's customer ID, not a pseudonym
         if not context.has_role(Role.OPERATE):
             raise CommandRefused("searching by email address requires the operate role")
-        context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
+        context.runtime.web_users().log_data_access(context.user.actor, [EMAIL_SEARCH])
     return OrderFilter(
         **statuses,
         prefix=id_encoding.encode_id(prefix[: id_encoding.MAX_ID_LENGTH]) if prefix else None,
@@ -143,7 +142,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
         stuck=context.query_param("stuck") is not None,
         placed_from=start,
         placed_before=end,
-        order_ids=context.services.runtime.queries.orders.search(number).order_ids if number else None,
+        order_ids=context.runtime.queries.orders.search(number).order_ids if number else None,
         backordered=context.query_param("backordered") is not None,
         revenue_in=currency,
     )
@@ -151,7 +150,7 @@ def _criteria(context: RequestContext) -> OrderFilter:
 
 def _midnight(context: RequestContext, name: str, days_later: int = 0) -> datetime | None:
     """Parse a date in the shop's time zone."""
-    text, zone = context.query_param(name), context.services.runtime.settings.zone
+    text, zone = context.query_param(name), context.runtime.settings.zone
     return start_of_day(parse_date(text, field=name) + timedelta(days=days_later), zone) if text else None
 
 

@@ -60,10 +60,9 @@ from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.order_story import tell_story
 from orderwright.entrypoints.web.dashboard.products import with_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 from orderwright.entrypoints.web.dashboard.timeline import timeline
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 MAX_DEAD_LETTERS = 10
 EXTERNAL_EVENTS = {
@@ -90,15 +89,17 @@ def show(context: RequestContext, order_id: str) -> Page:
     current = _load(context, order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
-    queries = context.services.runtime.queries
+    queries = context.runtime.queries
     view = order.view
     [named] = queries.products.named([view])
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
-    dead_letters = [] if as_of else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
+    dead_letters = (
+        [] if as_of else context.runtime.dead_letter_manager().page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
+    )
     problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
     texts, gift_message = order_texts(view, queries.pick_list.keys())
     history = [event.recorded for event in order.events]
-    timeout = context.services.handler.policy.unheard_of
+    timeout = context.runtime.handler().policy.unheard_of
     data = {
         "order": order.summary,
         "detail": order,
@@ -125,7 +126,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "tracking_url": queries.tracking_url(),
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
-        "story": tell_story(named, history, context.services.runtime.settings.zone, timeout),
+        "story": tell_story(named, history, context.runtime.settings.zone, timeout),
         "revealed": revealed,
         "customer": order.person if revealed else None,
         "customer_page": customer_page_state(context, view.order_id),
@@ -154,7 +155,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
 
 
 def _load(context: RequestContext, order_id: str, *, revealed: bool) -> OrderDetail:
-    order = context.services.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
+    order = context.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
     if revealed:
         context.log_access(f"order {order.summary.order_id}")
     return order
@@ -162,7 +163,7 @@ def _load(context: RequestContext, order_id: str, *, revealed: bool) -> OrderDet
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
     """Return the order before and after its last event up to `as_of`."""
-    runtime, revealed = context.services.runtime, context.shows_personal_data()
+    runtime, revealed = context.runtime, context.shows_personal_data()
     load = partial(runtime.queries.order_detail.get, current.view.order_id, personal_data=revealed)
     after = load(as_of=parse_as_of(as_of, runtime.settings.zone, field="as_of"))
     if len(after.events) > len(current.events):  # an event arrived between the two reads
@@ -316,7 +317,7 @@ class RefundScope(StrEnum):
 def hold(context: RequestContext, order_id: str) -> Redirect:
     """Hold the order for some days, or until it is released."""
     reason, days = choice(context.request, "reason", HoldReason), whole_number(context.request, "days", maximum=365)
-    until = context.services.handler.now() + timedelta(days=days) if days else None
+    until = context.runtime.handler().now() + timedelta(days=days) if days else None
     name = context.request.form.get("name", "").strip() or None
     command = HoldOrder(order_id, reason=reason, note=note(context.request), until=until, name=name)
     return _submit(context, command, "The order is on hold.")
@@ -434,7 +435,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
         raise CommandRefused("send either `amount_major` or `amount`, not both", field="amount")
     if not (major or legacy):
         return None
-    currency = context.services.handler.currency(parse_id(order_id))
+    currency = context.runtime.handler().currency(parse_id(order_id))
     return parse_amount(major, currency, "amount") if major else parse_decimal_or_minor_units(legacy, currency)
 
 

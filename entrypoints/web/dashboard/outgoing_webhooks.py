@@ -3,9 +3,8 @@
 from typing import get_args
 
 from orderwright.application.ports.outgoing_webhooks import DeliveryState
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route
 
 MAX_DELIVERIES = 100
 STATES = get_args(DeliveryState)
@@ -13,7 +12,7 @@ STATES = get_args(DeliveryState)
 
 def index(context: RequestContext) -> Page:
     """Show the endpoints and the latest deliveries."""
-    manager = context.services.runtime.outgoing_webhooks.manager()
+    manager = context.runtime.outgoing_webhooks.manager()
     endpoints = manager.statuses()
     endpoint_id = next((each.id for each in endpoints if str(each.id) == context.query_param("endpoint")), None)
     state = next((each for each in STATES if each == context.query_param("state")), None)
@@ -30,14 +29,14 @@ def index(context: RequestContext) -> Page:
 
 def resend(context: RequestContext, number: int) -> Redirect:
     """Queue a delivery again. Receivers tolerate duplicates, so this needs no confirmation."""
-    context.services.runtime.outgoing_webhooks.manager().resend([number], actor=context.user.actor)
+    context.runtime.outgoing_webhooks.manager().resend([number], actor=context.user.actor)
     return Redirect(f"Delivery {number} will be sent again.", "outgoing_webhooks")
 
 
 def set_enabled(context: RequestContext, number: int) -> Redirect:
     """Enable or disable an endpoint."""
     enabled = context.request.form.get("enabled") == "yes"
-    context.services.runtime.outgoing_webhooks.manager().set_enabled(number, enabled=enabled, actor=context.user.actor)
+    context.runtime.outgoing_webhooks.manager().set_enabled(number, enabled=enabled, actor=context.user.actor)
     return Redirect(f"Endpoint {number} is {'enabled' if enabled else 'disabled'}.", "outgoing_webhooks")
 
 

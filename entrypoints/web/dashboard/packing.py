@@ -25,10 +25,9 @@ from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_id, whole_number
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.shipping import file_response
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 
 MAX_CODE_LENGTH = 200
 MAX_REFUSED = 20
@@ -96,7 +95,7 @@ def submit(context: RequestContext) -> Page:
 
 def label(context: RequestContext, number: int, order_id: str) -> Response:
     """Serve a parcel's label for the frame on the Pack page. No other response of the dashboard may be framed."""
-    batch = context.services.print_batches.labels(Selection(parcels=[f"{order_id}/{number}"]), actor=context.user.actor)
+    batch = context.print_batches().labels(Selection(parcels=[f"{order_id}/{number}"]), actor=context.user.actor)
     if batch.skipped:
         raise CommandRefused(batch.skipped[0].reason)
     response = file_response("label", batch.content, batch.media_type)
@@ -106,7 +105,7 @@ def label(context: RequestContext, number: int, order_id: str) -> Response:
 
 
 def _open(context: RequestContext, order_id: str, number: int) -> _Box:
-    view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
+    view = context.runtime.queries.pick_list.order(parse_id(order_id))
     require_parcel(view, number)
     return _Box(view, number, packing.parcel_revision(view, number))
 
@@ -123,17 +122,17 @@ def _submitted_box(context: RequestContext) -> _Box | None:
 
 
 def _reload(context: RequestContext, box: _Box) -> None:
-    box.view = context.services.runtime.queries.pick_list.order(box.view.order_id)
+    box.view = context.runtime.queries.pick_list.order(box.view.order_id)
 
 
 def _execute(context: RequestContext, box: _Box, command: OrderCommand) -> Status:
-    result = context.services.handler.execute(command, actor=context.user.actor, key=idempotency_key(context.request))
+    result = context.runtime.handler().execute(command, actor=context.user.actor, key=idempotency_key(context.request))
     _reload(context, box)
     return result.status
 
 
 def _scan(context: RequestContext, box: _Box | None, code: str) -> tuple[_Box | None, str]:
-    slip = context.services.runtime.queries.pick_list.scan(code)
+    slip = context.runtime.queries.pick_list.scan(code)
     if not code or (box and slip == (box.order_id, box.number)):
         return box, ""
     if slip and box and box.is_in_progress():
@@ -175,7 +174,7 @@ def _scan_item(context: RequestContext, box: _Box, code: str) -> str:
 
 def _identify(context: RequestContext, box: _Box, code: str) -> tuple[str, int]:
     """Return the SKU and quantity of `CODE` or `QUANTITY*CODE`. Raise `CommandRefused` unless the parcel has the SKU."""
-    placed, products = box.view.placed, context.services.runtime.settings.products
+    placed, products = box.view.placed, context.runtime.settings.products
     known = {decode_id(line.sku) for line in (*placed.lines, *placed.ordered_lines())}
     skus, quantity = matching_skus(code, known, products), 1
     if not skus and (match := _WITH_QUANTITY.fullmatch(code)):
@@ -217,7 +216,7 @@ def _ship(context: RequestContext, box: _Box) -> str:
         packing.require_unchanged(box.view, box.number, box.revision)
         _execute(context, box, packing.MarkCheckedReady(box.order_id, parcel=box.number, answered=answered))
         return f"{box.name} is ready for pickup."
-    if context.services.runtime.queries.pick_list.scan(box.tracking.strip()):
+    if context.runtime.queries.pick_list.scan(box.tracking.strip()):
         raise CommandRefused("the tracking number is the barcode of a packing slip; correct it")
     ship = packing.ShipPackedParcel(
         box.order_id,
@@ -251,7 +250,7 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
 def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[str, Any]:
     """Describe the contents. Personalization and gift messages are personal data, so showing them is logged."""
     placed = box.view.placed
-    person = context.services.runtime.queries.pick_list.keys().decrypt_person(placed.person)
+    person = context.runtime.queries.pick_list.keys().decrypt_person(placed.person)
     texts, order_lines = placed.line_texts(person), {line.number: line for line in placed.lines}
     bundles = {bundle.line.number: decode_id(bundle.line.sku) for bundle in placed.bundles}
     goods = [
@@ -268,14 +267,14 @@ def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[st
     ]
     gift_message = person.gift_message if person else ""
     if gift_message or any(item["text"] for item in goods):
-        context.services.users.log_data_access(context.user.actor, [f"packing texts of order {box.order_id}"])
+        context.runtime.web_users().log_data_access(context.user.actor, [f"packing texts of order {box.order_id}"])
     return {"goods": goods, "gift_message": gift_message, "service": placed.service}
 
 
 def _label(context: RequestContext, box: _Box) -> dict[str, str]:
     """Return the type of the label file, or why the parcel has none."""
     try:
-        return {"label_type": context.services.print_batches.documents.of_parcel(box.order_id, box.number).media_type}
+        return {"label_type": context.print_batches().documents.of_parcel(box.order_id, box.number).media_type}
     except CommandRefused as error:
         return {"no_label": error.reason}
 

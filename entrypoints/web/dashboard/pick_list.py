@@ -10,8 +10,8 @@ from orderwright.application.shipping.pick_list_pages import SORT_KEYS, PickList
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import Service
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext
 
 MAX_READY = 500
 _CHOICES = {
@@ -25,7 +25,7 @@ _CHOICES = {
 
 def index(context: RequestContext) -> Page:
     """Show a page of the pick list, without addresses."""
-    runtime, params = context.services.runtime, list_parameters(context)
+    runtime, params = context.runtime, list_parameters(context)
     page = requested_page(context, reveal=shows_texts(context))
     log_texts(context, (parcel.entry for parcel in page.parcels))
     totals = Counter[tuple[str, str]]()
@@ -73,10 +73,10 @@ def requested_page(context: RequestContext, *, reveal: bool = False) -> PickList
         sku=params.get("sku"),
         personalized=flags.get(params.get("personalized", "")),
         packed=flags.get(params.get("packed", "")),
-        due_before=context.services.runtime.queries.now() if "late" in params else None,
+        due_before=context.runtime.queries.now() if "late" in params else None,
     )
     sort, number = params.get("sort", "placed"), int(params.get("page", "1"))
-    return context.services.runtime.queries.pick_list_pages.page(
+    return context.runtime.queries.pick_list_pages.page(
         wanted, sort=sort.removeprefix("-"), descending=sort.startswith("-"), number=number, reveal=reveal
     )
 
@@ -90,7 +90,9 @@ def log_texts(context: RequestContext, entries: Iterable[PickListEntry]) -> None
     """Log the access to each order whose personalization or gift message the page shows."""
     orders = dict.fromkeys(entry.order_id for entry in entries if entry.texts or entry.gift_message)
     if orders and shows_texts(context):
-        context.services.users.log_data_access(context.user.actor, [f"personalization of order {o}" for o in orders])
+        context.runtime.web_users().log_data_access(
+            context.user.actor, [f"personalization of order {o}" for o in orders]
+        )
 
 
 def parcel_row(parcel: PickListEntry) -> dict[str, Any]:

@@ -8,9 +8,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from orderwright.application.projections.query_interface import Rate
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 
 MINUTES = 60
 HEIGHT = 20.0
@@ -59,12 +58,12 @@ def _height(count: int, y_max: int) -> float:
 
 def show(context: RequestContext) -> Page:
     """Show the overview. Browsers poll this page, so it must run only a few queries."""
-    overview = context.services.runtime.queries.pipeline.overview(minutes=MINUTES)
+    overview = context.runtime.queries.pipeline.overview(minutes=MINUTES)
     data = {
         "overview": overview,
         "charts": _charts(overview.rates, overview.now),
-        "attention": context.services.attention_counts(),
-        "shops": context.services.shops(),
+        "attention": context.caches.attention_counts(),
+        "shops": context.caches.shops(),
     }
     return Page("pipeline.html", data)
 

@@ -8,9 +8,8 @@ from werkzeug import Response
 from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import validate_id
-from orderwright.entrypoints.web.dashboard.request_context import RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import RequestContext, Route
 
 MAX_SUGGESTIONS = 10
 _ACCEPTED = "accepted:"
@@ -19,13 +18,13 @@ _ACCEPTED = "accepted:"
 def suggestions(context: RequestContext) -> Response:
     """Return the products whose SKU or name matches the parameter `text`, as JSON."""
     text = context.query_param("text")
-    products = context.services.runtime.queries.products.suggest(text, MAX_SUGGESTIONS) if text else []
+    products = context.runtime.queries.products.suggest(text, MAX_SUGGESTIONS) if text else []
     return Response(orjson.dumps([product._asdict() for product in products]), mimetype="application/json")
 
 
 def with_names(context: RequestContext, order: OrderDetail) -> OrderDetail:
     """Return the order with product names for the lines that have none."""
-    [view] = context.services.runtime.queries.products.named([order.view])
+    [view] = context.runtime.queries.products.named([order.view])
     return replace(order, view=view)
 
 
@@ -48,7 +47,7 @@ def unknown_sku(context: RequestContext, text: str) -> str:
         sku = validate_id(text)
     except CommandRefused:
         return ""
-    return context.services.runtime.queries.products.unknown([sku]).get(sku, "")
+    return context.runtime.queries.products.unknown([sku]).get(sku, "")
 
 
 ROUTES = (Route("/products", "products", Role.LOOK, suggestions),)

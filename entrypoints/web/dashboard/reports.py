@@ -11,14 +11,13 @@ from orderwright.application.reports import REPORTS
 from orderwright.application.reports.period import Period
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route
 
 
 def index(context: RequestContext) -> Page | Response:
     """Show the form, or download the report that the `report` parameter names."""
-    runtime, name = context.services.runtime, context.query_param("report") or ""
+    runtime, name = context.runtime, context.query_param("report") or ""
     zone, now = runtime.settings.zone, runtime.queries.now()
     data = {"reports": REPORTS, "default": Period.parse(None, None, zone, now), "submitted": context.request.args}
     try:

@@ -14,9 +14,9 @@ from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
 from orderwright.entrypoints.web.dashboard import rendering
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect
 
 FLASH_COOKIE = "flash"
 WARNING_PREFIX = "!"

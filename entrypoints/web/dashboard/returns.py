@@ -27,10 +27,9 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 from orderwright.entrypoints.web.dashboard.formatting import money, verbatim
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.products import with_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
 from orderwright.entrypoints.web.dashboard.shipping import file_response
+from orderwright.entrypoints.web.dashboard.views import Page, RequestContext, Route, ViewResult, action_routes
 
 PAGE_SIZE = 50
 SETTLE_LATER = "later"
@@ -44,7 +43,7 @@ _SETTLEMENTS = {
 
 def index(context: RequestContext) -> Page:
     """List the returns of all orders, latest status change first."""
-    queries, name = context.services.runtime.queries, context.query_param("status")
+    queries, name = context.runtime.queries, context.query_param("status")
     status = one_of(ReturnStatus, name, "status") if name else None
     page = list(queries.returns.recent(status, limit=PAGE_SIZE, before=page_position(context.request)))
     data = {
@@ -60,7 +59,7 @@ def index(context: RequestContext) -> Page:
 
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action. `number` identifies a return or, for `resolve_parcel`, a parcel."""
-    runtime, handler = context.services.runtime, context.services.handler
+    runtime, handler = context.runtime, context.runtime.handler()
     order = with_names(context, runtime.queries.order_detail.get(parse_id(order_id)))
     view, window = order.view, handler.policy.return_window
     paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
@@ -128,7 +127,7 @@ def create(context: RequestContext, order_id: str) -> ViewResult:
 def approve(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Approve a requested return."""
     command = commands.ApproveReturn(order_id, number=number, note=note(context.request))
-    item = context.services.handler.load_order(parse_id(order_id)).view.returns.require(number)
+    item = context.runtime.handler().load_order(parse_id(order_id)).view.returns.require(number)
     action = "Approve the return of {units}" + (" and buy a return label" if item.label.requested else "")
     return confirm_on_order(context, command, f"Return {number} is approved.", action)
 
@@ -153,7 +152,7 @@ def buy_label(context: RequestContext, number: int, order_id: str) -> ViewResult
 
 def return_label(context: RequestContext, number: int, order_id: str) -> Response:
     """Serve the label of a return."""
-    file = context.services.print_batches.return_label(order_id, number, actor=context.user.actor)
+    file = context.print_batches().return_label(order_id, number, actor=context.user.actor)
     return file_response("return-label", file.content(), file.media_type)
 
 
@@ -213,7 +212,7 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     form = {name: text.strip() for name, text in request.form.items() if text.strip()}
     if "resolution" not in form:
         raise CommandRefused("choose what the customer gets, such as a refund or a replacement", field="resolution")
-    currency = context.services.handler.currency(parse_id(order_id))
+    currency = context.runtime.handler().currency(parse_id(order_id))
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
         "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
@@ -235,16 +234,18 @@ def _confirm(context: RequestContext, command: SettlingCommand, success: str, re
 def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:
     """Describe the terms that the command's effect does not show."""
     if command.fee:
-        currency = context.services.handler.currency(parse_id(command.order_id))
+        currency = context.runtime.handler().currency(parse_id(command.order_id))
         yield f"A fee of {money(command.fee, currency)} is withheld."
     if command.shipping:
         yield "The refund includes shipping."
     if command.earlier_refunds:
         yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
     for number, sku in (command.skus or {}).items():
-        line = context.services.handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
+        line = (
+            context.runtime.handler().load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
+        )
         if line:  # the command refuses any other number
-            name = context.services.runtime.queries.products.names([sku]).get(sku)
+            name = context.runtime.queries.products.names([sku]).get(sku)
             yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")
     if command.address:
         address = ", ".join(filter(None, (getattr(command.address, name) for name in ADDRESS)))

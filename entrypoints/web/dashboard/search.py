@@ -11,9 +11,8 @@ from orderwright.application.queries.audit_log import EMAIL_SEARCH, NAME_SEARCH
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route
 
 MAX_PSEUDONYMS = 40
 """Limit per search, because the URL lists them. A guest has a separate pseudonym for each order."""
@@ -43,7 +42,7 @@ def find(context: RequestContext) -> Redirect:
 
 def matching_lists(context: RequestContext, text: str) -> dict[str, Redirect]:
     """Return the lists that match the text as a SKU or an order ID prefix, by title."""
-    queries, lists = context.services.runtime.queries, {}
+    queries, lists = context.runtime.queries, {}
     for spelling, encoded in _spellings(text).items():
         has_orders, is_prefix = queries.orders.models.on_primary().match_sku_and_prefix(encoded)
         if has_orders:
@@ -56,7 +55,7 @@ def matching_lists(context: RequestContext, text: str) -> dict[str, Redirect]:
 
 
 def _exact_match(context: RequestContext, text: str) -> Redirect | None:
-    queries = context.services.runtime.queries
+    queries = context.runtime.queries
     if parcel := queries.pick_list.scan(text):
         return Redirect("", "parcel_page", {"order_id": parcel[0], "number": parcel[1]})
     for spelling, encoded in _spellings(text).items():
@@ -68,7 +67,7 @@ def _exact_match(context: RequestContext, text: str) -> Redirect | None:
 def _other_match(context: RequestContext, text: str) -> Redirect | None:
     """Open an order only if nothing else matches. Otherwise the user chooses from a list."""
     lists = list(matching_lists(context, text).values())
-    if "@" not in text and (matches := context.services.runtime.queries.orders.search(text)).order_ids:
+    if "@" not in text and (matches := context.runtime.queries.orders.search(text)).order_ids:
         if lists or len(matches.order_ids) > 1 or not matches.is_complete:
             return Redirect("", "orders", {"number": matches.term})
         return Redirect("", "order", {"order_id": decode_id(matches.order_ids[0])})
@@ -88,8 +87,8 @@ def _by_email(context: RequestContext, email: str) -> Redirect:
     """The result reveals who is a customer, so the search is recorded in the access log."""
     if not email or len(email) > MAX_EMAIL_LENGTH:
         raise CommandRefused("must be a complete email address", field="email")
-    context.services.users.log_data_access(context.user.actor, [EMAIL_SEARCH])
-    pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
+    context.runtime.web_users().log_data_access(context.user.actor, [EMAIL_SEARCH])
+    pseudonyms = context.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
     if not pseudonyms:
         return _not_found("No orders found for this email address.")
     return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
@@ -97,8 +96,8 @@ def _by_email(context: RequestContext, email: str) -> Redirect:
 
 def _by_name(context: RequestContext, text: str) -> Redirect:
     """Log the search without its text. The result shows names, because staff must tell the matches apart."""
-    runtime = context.services.runtime
-    context.services.users.log_data_access(context.user.actor, [NAME_SEARCH])
+    runtime = context.runtime
+    context.runtime.web_users().log_data_access(context.user.actor, [NAME_SEARCH])
     pseudonyms = runtime.queries.orders.customers_by_name(text[:MAX_TEXT_LENGTH], MAX_PSEUDONYMS + 1)
     if not pseudonyms:
         return _not_found("No order ID, tracking number or SKU matches your search, and no customer has this name.")

@@ -13,16 +13,15 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.reports import csv_download
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult
 
 MAX_LOG_ENTRIES = 200
 
 
 def settings(context: RequestContext) -> Page:
     """Show the live settings with their last change, and the lag of each read model."""
-    runtime = context.services.runtime
+    runtime = context.runtime
     editor = runtime.live_settings.editor()
     revision = editor.current()
     values, origins = runtime.live_settings.effective(revision).live_values(), editor.origins(revision)
@@ -38,14 +37,14 @@ def setting_form(context: RequestContext) -> Page:
     name, descriptions = context.request.form.get("name") or context.query_param("name") or "", setting_descriptions()
     if name not in descriptions:
         raise CommandRefused("the setting name is missing or unknown; select a setting from the list")
-    live = context.services.runtime.live_settings
+    live = context.runtime.live_settings
     values = live.effective(live.editor().current()).live_values()
     return Page("forms/setting.html", {"name": name, "description": descriptions[name], "value": values[name]})
 
 
 def change_setting(context: RequestContext) -> ViewResult:
     """Override a live setting. An empty value removes the override."""
-    editor, reason = context.services.runtime.live_settings.editor(), required_reason(context.request)
+    editor, reason = context.runtime.live_settings.editor(), required_reason(context.request)
     name, text = (context.request.form.get(field, "").strip() for field in ("name", "value"))
 
     def edit(values: Values) -> Values:
@@ -80,7 +79,7 @@ def change_setting(context: RequestContext) -> ViewResult:
 
 def users_and_audit_log(context: RequestContext) -> Page:
     """Show the dashboard users, the audit log and the personal data access log."""
-    users, audit = context.services.users, context.services.runtime.queries.audit_log
+    users, audit = context.runtime.web_users(), context.runtime.queries.audit_log
     data = {
         "users": users.all(),
         "actions": audit.actions(MAX_LOG_ENTRIES),
@@ -92,7 +91,7 @@ def users_and_audit_log(context: RequestContext) -> Page:
 
 def export_audit_log(context: RequestContext) -> Response:
     """Download the whole audit log as CSV."""
-    return csv_download("audit-log.csv", AuditRecord._fields, context.services.runtime.queries.audit_log.export())
+    return csv_download("audit-log.csv", AuditRecord._fields, context.runtime.queries.audit_log.export())
 
 
 ROUTES = (

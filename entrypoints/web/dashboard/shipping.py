@@ -25,9 +25,8 @@ from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_amount, parse_id
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 _CUSTOMS_FIELD = re.compile(r"(?:hs|origin|price|value)-([0-9]{1,9})")
 _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
@@ -35,7 +34,7 @@ _LENGTH = r"([0-9]{1,4}(?:\.[0-9]{1,2})?)"
 
 def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
     """Show a parcel and its next action. Scanning a packing slip opens this page."""
-    query = context.services.runtime.queries.pick_list
+    query = context.runtime.queries.pick_list
     view = query.order(parse_id(order_id))
     state = require_parcel(view, number)
     entry = packing_entry(view, number, query.keys(), reveal=pick_list.shows_texts(context))
@@ -53,14 +52,14 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a short pick or the label details."""
-    parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    currency = context.services.handler.currency(parse_id(order_id))
+    parcel = context.runtime.queries.pick_list.parcel(parse_id(order_id), number)
+    currency = context.runtime.handler().currency(parse_id(order_id))
     return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "currency": currency})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a shipment or a pickup. It also offers the removed units of the parcel, which may have left."""
-    view = context.services.runtime.queries.pick_list.order(parse_id(order_id))
+    view = context.runtime.queries.pick_list.order(parse_id(order_id))
     state = require_parcel(view, number)
     parcel = pick_list_entry(view, number, REDACTED, state.reportable_units())
     components = {line for bundle in parcel.bundles for line in bundle[4]}
@@ -148,7 +147,7 @@ def _repeats_another_form(context: RequestContext, command: commands.ReportShort
     """
 
     def is_duplicate(key: str) -> bool:
-        result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
+        result = context.runtime.handler().execute(command, actor=context.user.actor, key=key, dry_run=True)
         return result.status is Status.DUPLICATE
 
     return is_duplicate("") and not is_duplicate(idempotency_key(context.request))
@@ -187,7 +186,7 @@ def print_parcel(kind: str, context: RequestContext, number: int, order_id: str)
 
 def _print(kind: str, context: RequestContext, selection: Selection) -> ViewResult:
     """Serve the file. If parcels would be missing from it, list them and offer to print the others."""
-    print_batches = context.services.print_batches
+    print_batches = context.print_batches()
     build = {"labels": print_batches.labels, "forms": print_batches.forms, "slips": print_batches.slips}[kind]
     result = build(selection, actor=context.user.actor, all_or_nothing=True)
     if result.content:
@@ -217,7 +216,7 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
             "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
         )
     lines = {int(match[1]) for match in map(_CUSTOMS_FIELD.fullmatch, form) if match}
-    currency = context.services.handler.currency(parse_id(order_id))
+    currency = context.runtime.handler().currency(parse_id(order_id))
     command = commands.SetParcelDetails(
         order_id,
         parcel=number,

@@ -19,9 +19,8 @@ from orderwright.domain.id_encoding import encode_id, validate_id
 from orderwright.entrypoints.web.dashboard import formatting, stock_lines
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_number, required_reason
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route, action_routes
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 PAGE_SIZE = 100
 MAX_NAME_MATCHES = 1_000
@@ -30,7 +29,7 @@ MAX_QUANTITY = 999_999_999
 
 def index(context: RequestContext) -> Page:
     """List stock by warehouse and SKU, with keyset pagination."""
-    queries = context.services.runtime.queries
+    queries = context.runtime.queries
     filters = {name: value for name in ("name", "sku", "warehouse") if (value := context.query_param(name))}
     cursor = {name: value for name in ("after_warehouse", "after") if (value := context.query_param(name))}
     after = None
@@ -52,14 +51,14 @@ def skus_by_name(context: RequestContext) -> list[str] | None:
     text = context.query_param("name")
     if text is None:
         return None
-    return [encode_id(sku) for sku in context.services.runtime.queries.products.search(text, MAX_NAME_MATCHES)]
+    return [encode_id(sku) for sku in context.runtime.queries.products.search(text, MAX_NAME_MATCHES)]
 
 
 def named_rows(
     context: RequestContext, rows: Sequence[StockRow | DeliveryRow], matches: list[str] | None
 ) -> dict[str, object]:
     """Return a list's rows with their products' names, and whether the name filter may have more `matches`."""
-    names = context.services.runtime.queries.products.names(row.sku for row in rows)
+    names = context.runtime.queries.products.names(row.sku for row in rows)
     return {"rows": rows, "names": names, "has_more_matches": len(matches or ()) == MAX_NAME_MATCHES}
 
 
@@ -70,7 +69,7 @@ def change_form(name: str, context: RequestContext) -> Page:
     data = {
         "warehouses": list(dict.fromkeys(filter(None, [*configured, linked]))),
         "destinations": configured,
-        "zone": context.services.runtime.settings.zone,
+        "zone": context.runtime.settings.zone,
         "limit": stock_lines.LIMIT,
         "max_bytes": stock_lines.MAX_BYTES,
         "outstanding_lines": _outstanding_lines(context) if context.query_param("all") else "",
@@ -115,7 +114,7 @@ def count(context: RequestContext) -> ViewResult:
     at = _count_time(context)
     included = {"yes": True, "no": False}.get(form.get("packed_included", ""))
     create = partial(CountStock, at=at, packed_included=included, confirm="confirm" in form)
-    time = formatting.time(context.services.runtime.settings.zone, at)
+    time = formatting.time(context.runtime.settings.zone, at)
     if stock_lines.has_lines(context):
         action = f"Record a count of {{units}} at {_lines_warehouse(context)}"
         lines = stock_lines.StockLines(context, create, f"Counted on {time}", action, is_count=True)
@@ -134,7 +133,7 @@ def count(context: RequestContext) -> ViewResult:
 
 def configured_warehouses(context: RequestContext) -> list[str]:
     """Return the IDs of the warehouses that ship orders."""
-    return [warehouse.id for warehouse in context.services.runtime.settings.warehouses]
+    return [warehouse.id for warehouse in context.runtime.settings.warehouses]
 
 
 def stock_item(context: RequestContext, *, minimum: int = 1) -> tuple[str, str, int]:
@@ -156,7 +155,7 @@ def confirm_change(
 def stock_warning(context: RequestContext, command: StockCommand) -> str:
     """State the stock on hand, or warn of a SKU or warehouse that may be mistyped."""
     sku = parse_id(command.sku, "sku")
-    levels = context.services.runtime.queries.stock.levels(sku=sku, warehouse=command.warehouse, limit=1)
+    levels = context.runtime.queries.stock.levels(sku=sku, warehouse=command.warehouse, limit=1)
     is_known = levels and levels[0].known  # a backorder alone also creates a row
     new = formatting.verbatim(f"{command.sku} is new at {command.warehouse}: check its spelling.")
     return (f"On hand now: {levels[0].on_hand}." if is_known else new) + _warehouse_warning(context, command)
@@ -164,7 +163,7 @@ def stock_warning(context: RequestContext, command: StockCommand) -> str:
 
 def _outstanding_lines(context: RequestContext) -> str:
     """Return the units that the linked delivery still has to bring to the linked warehouse, as pasted lines."""
-    rows = context.services.runtime.queries.stock.deliveries(
+    rows = context.runtime.queries.stock.deliveries(
         warehouse=validate_id(context.query_param("warehouse") or "", "warehouse"),
         delivery=validate_id(context.query_param("delivery") or "", "delivery"),
     )
@@ -191,7 +190,7 @@ def _warehouse_warning(context: RequestContext, command: StockCommand) -> str:
 
 def _count_time(context: RequestContext) -> datetime:
     """Return the entered time, or else that of the first preview, so that a later shipment is not counted twice."""
-    request, runtime = context.request, context.services.runtime
+    request, runtime = context.request, context.runtime
     text = request.form.get("at", "").strip() or request.form.get("previewed_at") or runtime.queries.now().isoformat()
     request.form = ImmutableMultiDict({**request.form.to_dict(), "previewed_at": text})  # the preview resubmits it
     return parse_time_of_day(text, runtime.settings.zone, field="at")

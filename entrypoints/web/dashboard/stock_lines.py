@@ -26,7 +26,7 @@ from orderwright.domain.errors import CommandRefused, Transient
 from orderwright.domain.event_summary_formatting import format_count
 from orderwright.domain.id_encoding import decode_id
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
 MAX_LINES = BATCH_SIZE
 MAX_BYTES = 200_000  # the preview's form must fit into a request even if every byte is percent-encoded
@@ -144,7 +144,7 @@ class StockLines:
         if len(merged) < len(rows):
             self.warnings.append("the quantities of lines with the same SKU were added up")
         negative = {row.sku for row in rows if row.units < 0}
-        unknown = self.context.services.runtime.queries.products.unknown([decode_id(row.sku) for row in merged])
+        unknown = self.context.runtime.queries.products.unknown([decode_id(row.sku) for row in merged])
         for row in merged:
             line = Line(decode_id(row.sku), row.units, unknown=unknown.get(decode_id(row.sku), ""))
             if row.sku in negative:
@@ -161,7 +161,7 @@ class StockLines:
         commands = [self.create(self.context.request.form["warehouse"], line.sku, line.units) for line in lines]
         if not commands:
             return lambda: None
-        handler = self.context.services.handler
+        handler = self.context.runtime.handler()
         actor = self.context.user.actor
         key = idempotency_key(self.context.request)
         _, stock = handler.stock_handler(actor=actor, key=key, dry_run=True).context(commands)
@@ -245,7 +245,7 @@ class StockLines:
             "lines": sorted(self.lines, key=lambda line: (list(State).index(line.state), not line.change)),
             "changes": [line.change for line in pending],
             "totals": {state.value: len(self._in(state)) for state in State},
-            "names": {} if is_interrupted else self.context.services.runtime.queries.products.names(skus),
+            "names": {} if is_interrupted else self.context.runtime.queries.products.names(skus),
             "warnings": self.warnings,
             "similar_ids": self.similar_ids,
             "offers_new_skus": can_add_skus and any(line.unknown for line in self.lines),

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.route_types import Route
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
+from orderwright.entrypoints.web.dashboard.views import Route
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import PostgresPipeline
 from tests.kit.web.browser import Browser

@@ -77,7 +77,7 @@ def test_each_figure_of_the_day_links_to_what_it_counted(shop, database, make_da
     shop.handler.execute(commands.HoldOrder("held"), actor="staff")
     catch_up(database)
     dashboard = make_dashboard(time_zone="Asia/Tokyo")
-    admin, runtime = Browser(dashboard).open_startup_link(dashboard), dashboard._services.runtime
+    admin, runtime = Browser(dashboard).open_startup_link(dashboard), dashboard._runtime
     now = shop.view("old").fulfillments[1].due + timedelta(microseconds=1)
     monkeypatch.setattr(runtime.queries, "now", lambda: now)
     midnight = start_of_day(now.astimezone(runtime.settings.zone).date(), runtime.settings.zone)
@@ -120,7 +120,7 @@ def test_the_trend_compares_two_weeks_by_the_shops_days_and_keeps_currencies_apa
         )
     dashboard = make_dashboard(time_zone="America/New_York")
     admin = Browser(dashboard).open_startup_link(dashboard)
-    queries = dashboard._services.runtime.queries
+    queries = dashboard._runtime.queries
     monkeypatch.setattr(queries, "now", lambda: datetime.fromisoformat("2026-11-03 17:00Z"))
     page = " ".join(admin.page("/attention").text.split())
     for text in (

@@ -109,6 +109,6 @@ def test_a_system_fault_is_shown_without_its_diagnosis(kind, action, shown):
 def test_an_outage_does_not_hide_the_result_of_a_command():
     context = Mock()
     context.request.values = {"note": "EUR 2.00"}
-    context.services.runtime.queries.products.known.side_effect = StoreUnavailable("the database is down")
+    context.runtime.queries.products.known.side_effect = StoreUnavailable("the database is down")
     sentence = protect_user_texts(context, [], "Refunded EUR 5.00 for 1 x CUP: EUR 2.00")
     assert sentence == "Refunded EUR 5.00 for 1 x CUP: EUR\N{NO-BREAK SPACE}2.00"

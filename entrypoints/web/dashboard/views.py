@@ -1,24 +1,43 @@
-"""Define the input and output of dashboard views. A view receives a request context and returns a page or redirect."""
+"""The types with which each feature declares its dashboard views and their routes.
 
-from collections.abc import Iterable, Mapping
+A view receives a request context and returns a page or redirect. Routes that change data use POST.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from werkzeug import Request, Response
 
+from orderwright.application.concurrency.ttl_cache import TtlCache
+from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
-from orderwright.entrypoints.web.dashboard.dependencies import DashboardServices
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
+
+if TYPE_CHECKING:
+    from orderwright.application.shipping.label_and_slip_batches import PrintBatchBuilder
+
+
+class Caches:
+    """The short-lived values that all request threads share."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self.attention_counts = TtlCache(SHORT_TTL_S, lambda: runtime.queries.attention.counts())  # noqa: PLW0108 - connects on first use
+        self.shops = TtlCache(SHORT_TTL_S, runtime.queries.shops)
+        self.recent_accesses = TtlCache(3_600, set[tuple[str, str]])
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestContext:
-    """An authenticated and authorized request."""
+    """An authenticated and authorized request. The runtime creates each service on first use and then reuses it."""
 
     request: Request
     user: CurrentUser
-    services: DashboardServices
+    runtime: Runtime
+    caches: Caches
 
     def has_role(self, role: Role) -> bool:
         """Return whether the user's role includes `role`."""
@@ -33,7 +52,7 @@ class RequestContext:
 
     def shows_personal_data(self) -> bool:
         """Return whether orders and lists show personal data: on request, or at once with `show_personal_data`."""
-        is_automatic = self.services.runtime.settings.show_personal_data and self.has_role(Role.OPERATE)
+        is_automatic = self.runtime.settings.show_personal_data and self.has_role(Role.OPERATE)
         return self.reveals_personal_data() or is_automatic
 
     def log_access(self, what: str) -> None:
@@ -42,9 +61,9 @@ class RequestContext:
         The client sets the refresh header, so the header alone never prevents an entry.
         """
         entry = (self.user.actor, what)
-        logged = self.services.recent_accesses()
+        logged = self.caches.recent_accesses()
         if "X-Refresh" not in self.request.headers or entry not in logged:
-            self.services.users.log_data_access(self.user.actor, [what])
+            self.runtime.web_users().log_data_access(self.user.actor, [what])
             logged.add(entry)
 
     def customer_names(self, order_ids: Iterable[str]) -> dict[str, str]:
@@ -52,10 +71,14 @@ class RequestContext:
         if not self.shows_personal_data():
             return {}
         encoded_ids = [encode_id(order_id) for order_id in order_ids]
-        names = self.services.runtime.queries.order_detail.customer_names(encoded_ids)
+        names = self.runtime.queries.order_detail.customer_names(encoded_ids)
         if names:
             self.log_access(f"names in the orders {', '.join(names)}")
         return names
+
+    def print_batches(self) -> "PrintBatchBuilder":
+        """Return the builder of label and packing slip files."""
+        return self.runtime.queries.print_batches(self.runtime.web_users().log_data_access)
 
     def query_param(self, name: str) -> str | None:
         """Return a query parameter, or None if it is missing or blank."""
@@ -82,3 +105,22 @@ class Redirect:
 
 
 ViewResult = Page | Redirect | Response
+
+
+class Route(NamedTuple):
+    """A route. `view` receives a `RequestContext` and the path parameters. `form` redisplays rejected input."""
+
+    path: str
+    name: str
+    required_role: Role
+    view: Callable[..., ViewResult]
+    method: str = "GET"
+    form: Callable[..., Page] | None = None
+
+
+def action_routes(
+    path: str, name: str, view: Callable[..., ViewResult], form: Callable[..., Page], role: Role = Role.OPERATE
+) -> tuple[Route, Route]:
+    """Return the routes that show and submit an action's form. `form` takes the action's name first."""
+    show = partial(form, name)
+    return Route(path, f"{name}_form", role, show), Route(path, name, role, view, "POST", show)
