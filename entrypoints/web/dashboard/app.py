@@ -12,11 +12,10 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
-from orderwright.entrypoints.web.dashboard import item_wording, products, rendering
-from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
+from orderwright.entrypoints.web.dashboard import item_wording, products
+from orderwright.entrypoints.web.dashboard.auth import Authenticator, Login, is_same_origin
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
-from orderwright.entrypoints.web.dashboard.login import Login
-from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
+from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder, static_response
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
 from orderwright.entrypoints.web.dashboard.views import Caches, Page, Redirect, RequestContext, Route, ViewResult
 from orderwright.entrypoints.web.legacy_urls import current_parameters, current_path
@@ -29,13 +28,6 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 MAX_FORM_BYTES = 1_000_000
-STATIC_TYPES = {
-    "dashboard.css": "text/css",
-    "dashboard.js": "text/javascript",
-    "icon.svg": "image/svg+xml",
-    "pack.css": "text/css",
-    "pack.js": "text/javascript",
-}
 SECURITY_HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
     "connect-src 'self'; frame-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
@@ -104,7 +96,7 @@ class Dashboard:
     def _dispatch(self, builder: ResponseBuilder) -> Response:
         name, values = builder.urls.match()
         if name == "static":
-            return _static(builder.request, values["name"])
+            return static_response(builder.request, values["name"])
         if builder.request.method == "POST" and not is_same_origin(builder.request):
             raise Forbidden("Cross-site request rejected. Submit the form from the dashboard.")
         builder.request.args = current_parameters(builder.request.args)
@@ -160,12 +152,3 @@ def _error_page(error: HTTPException | OrderwrightError) -> Page:
             return Page("error.html", {"error": message}, 503)
         case _:
             return Page("error.html", {"error": str(error)}, 409)
-
-
-def _static(request: Request, name: str) -> Response:
-    if name not in STATIC_TYPES:
-        raise NotFound
-    response = Response(rendering.static(name), mimetype=STATIC_TYPES[name])
-    response.headers["Cache-Control"] = "no-cache"
-    response.set_etag(rendering.version(name))
-    return response.make_conditional(request)

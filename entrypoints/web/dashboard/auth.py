@@ -1,4 +1,4 @@
-"""Authenticate dashboard requests.
+"""Authenticate dashboard requests, and sign users in and out.
 
 The server uses the first of these credentials that a request has:
 
@@ -15,18 +15,21 @@ malicious website may be sending the request through the user's browser.
 import hashlib
 import secrets
 from typing import TYPE_CHECKING
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
-from werkzeug import Request
+from werkzeug import Request, Response
+from werkzeug.utils import redirect
 
 from orderwright.application.loopback import is_loopback
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.passwords import verify_password
+from orderwright.entrypoints.web.dashboard.responses import ResponseBuilder
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
+from orderwright.entrypoints.web.dashboard.views import Page
 from orderwright.entrypoints.web.trusted_proxy import TrustedProxy
 
 if TYPE_CHECKING:
-    from orderwright.application.settings.startup_settings import Settings
     from orderwright.entrypoints.bootstrap import WebUsers
 
 SESSION_COOKIE = "orderwright"
@@ -42,7 +45,7 @@ _PROXY_HEADERS = ("X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Forwarded
 class Authenticator:
     """Identifies users and manages their sessions."""
 
-    def __init__(self, users: "WebUsers", settings: "Settings", key: str = "") -> None:
+    def __init__(self, users: "WebUsers", settings: Settings, key: str = "") -> None:
         self._users = users
         self._header = settings.web_user_header
         self.key = key or secrets.token_urlsafe(16)
@@ -94,6 +97,57 @@ class Authenticator:
             self._users.delete_session(_token_hash(token))
 
 
+class Login:
+    """Handles the routes that need no authentication."""
+
+    def __init__(self, authenticator: Authenticator, users: "WebUsers") -> None:
+        self._authenticator = authenticator
+        self._users = users
+
+    def handle(self, builder: ResponseBuilder, name: str) -> Response:
+        """Serve a public route, or the sign-in page if an anonymous user requested a protected route."""
+        match name, builder.request.method:
+            case "sign_out", _:
+                return self._sign_out(builder)
+            case "sign_in", "POST":
+                return self._sign_in(builder)
+            case "home" | "sign_in", _ if builder.user is not None:
+                return redirect(builder.urls.build("attention"), 303)
+            case "home" | "sign_in", _ if self._authenticator.is_startup_key(
+                builder.request, builder.request.args.get("key", "")
+            ):
+                response = redirect(builder.urls.build("attention"), 303)
+                builder.set_cookie(response, KEY_COOKIE, self._authenticator.key)
+                return response
+            case "home" | "sign_in", _:
+                return self._page(builder)
+            case _:
+                next_path = builder.request.full_path.rstrip("?") if builder.request.method == "GET" else ""
+                return self._page(builder, next_path)
+
+    def _page(self, builder: ResponseBuilder, next_path: str = "", error: str = "") -> Response:
+        data = {"next": next_path, "error": error, "has_no_users": self._users.is_empty()}
+        return builder.page(Page("sign_in.html", data, 401))
+
+    def _sign_in(self, builder: ResponseBuilder) -> Response:
+        form = builder.request.form
+        next_path = form.get("next", "")
+        try:
+            token = self._authenticator.sign_in(builder.request, form.get("name", ""), form.get("password", ""))
+        except CommandRefused as error:
+            return self._page(builder, next_path, str(error))
+        response = redirect(_safe_redirect_url(builder, next_path) or builder.urls.build("attention"), 303)
+        builder.set_cookie(response, SECURE_SESSION_COOKIE if builder.is_https() else SESSION_COOKIE, token)
+        return response
+
+    def _sign_out(self, builder: ResponseBuilder) -> Response:
+        self._authenticator.sign_out(builder.request)
+        response = redirect(builder.urls.build("sign_in"), 303)
+        response.delete_cookie(SESSION_COOKIE)
+        response.delete_cookie(SECURE_SESSION_COOKIE, secure=True)
+        return response
+
+
 def is_local(request: Request) -> bool:
     """Return whether the request came directly from this machine and names a loopback host."""
     if any(name in request.headers for name in _PROXY_HEADERS):
@@ -119,3 +173,12 @@ def _token(request: Request) -> str:
 def _token_hash(token: str) -> bytes:
     """Hash a session token. The database stores only the hash."""
     return hashlib.sha256(token.encode()).digest()
+
+
+def _safe_redirect_url(builder: ResponseBuilder, next_path: str) -> str:
+    """Return the URL to open after sign-in, or "" if it would lead to another site."""
+    if not next_path.startswith("/") or next_path.startswith(("//", "/\\")) or not next_path.isprintable():
+        return ""
+    parts = urlsplit(next_path)
+    path = quote(builder.request.root_path + parts.path, safe="/~:@,+=")
+    return f"{path}?{quote(parts.query, safe='%&=+~:@,/')}" if parts.query else path

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Mapping
 
+from orderwright.application.orders.order_status import has_undelivered
+from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.query_interface import Problem
 from orderwright.application.queries.display_formatting import STEPS, describe_service, describe_step, in_words, spaced
 from orderwright.domain.id_encoding import decode_id
@@ -11,6 +13,7 @@ from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
 from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.values import NO_ADDRESS
 
 __all__ = [
     "PLACEHOLDER",
@@ -66,6 +69,18 @@ STAGES: Mapping[str, str] = {
     "cancelled": "nothing was delivered",
     "closed": "processing is complete",
 }
+PAYMENTS: Mapping[str, str] = {
+    "none": "payment pending",
+    "authorized": "payment approved",
+    "partially_paid": "partly paid",
+    "paid": "paid",
+    "partially_refunded": "partly refunded",
+    "refunded": "refunded",
+    "voided": "not charged",
+    "overcharged": "overcharged",
+    "unpaid": "payment failed",
+    "written_off": "written off",
+}
 TONES: Mapping[str, str] = {
     **dict.fromkeys(("paid", "delivered", "closed", "running"), "success"),
     **dict.fromkeys(("authorized", "planned", "labelled", "picking", "handed_over", "partially_paid"), "info"),
@@ -112,6 +127,14 @@ _STATUSES = {
     "stood_down": "cancelled",
     "sent_anyway": "shipped after cancellation",
     "bounced": "failed",
+}
+_DELIVERY_BADGES: Mapping[str, tuple[str, str]] = {
+    "held": ("on hold", "warning"),
+    "labelled": ("to ship", "info"),
+    "backordered": ("waiting for stock", "gray"),
+    "handed_over": ("in transit", "info"),
+    "cancelling": ("cancelling", "gray"),
+    "cancelled": ("cancelled", "gray"),
 }
 _CANCEL_REASONS = {
     CancelReason.CUSTOMER: "the customer's request",
@@ -192,6 +215,31 @@ def status(name: str) -> str:
     if isinstance(name, CancelReason):
         return _CANCEL_REASONS.get(name, name.value)
     return _STATUSES.get(name) or spaced(name).lower()
+
+
+def payment_badge(order: OrderSummary) -> tuple[str, str]:
+    """Return the label and color of the payment status. Nothing is pending once the order is closed."""
+    name = "voided" if order.outcome and order.payment == "none" else order.payment
+    return PAYMENTS[name], TONES.get(name, "gray")
+
+
+def delivery_badge(order: OrderSummary, service: str = "") -> tuple[str, str]:
+    """Return the label and color for the least advanced goods. Steps before the warehouse's work count as processing."""
+    if order.outcome and any(parcel["state"] == "handed_over" for parcel in order.parcel_details):
+        return _DELIVERY_BADGES["handed_over"]  # cancelled goods that staff accepted as shipped
+    if order.stage in {"delivered", "closed"}:
+        if has_undelivered(order.parcel_details):
+            return "partly delivered" if order.units_delivered else "not delivered", "warning"
+        is_pickup = order.country == NO_ADDRESS.country and order.parcels > 0  # a download has no parcel
+        was_ready_for_pickup = any(parcel.get("ready_for_pickup") for parcel in order.parcel_details)
+        return "collected" if is_pickup or was_ready_for_pickup else "delivered", "success"
+    if order.fulfillment == "partial" and order.stage not in {"held", "cancelling"}:
+        return "partly shipped", "info"
+    picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
+    is_ready = picking and all(parcel.get("ready_for_pickup") for parcel in picking)
+    if order.stage == "labelled" and (is_ready or service == "pick-up"):
+        return "ready for pickup" if is_ready else "to prepare", "info"
+    return _DELIVERY_BADGES.get(order.stage, ("processing", "gray"))
 
 
 def actor_name(actor: str) -> str:

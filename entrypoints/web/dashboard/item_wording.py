@@ -8,8 +8,6 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import tzinfo
 
-from jinja2.runtime import Context
-
 from orderwright.application.attention.queries import AttentionItem
 from orderwright.application.queries.display_formatting import describe_service
 from orderwright.domain.errors import Transient
@@ -66,8 +64,3 @@ def in_shop_words(zone: tzinfo, sentence: str, names: Mapping[str, str]) -> str:
     parts[::2] = [_TIMES.sub(" \N{MULTIPLICATION SIGN} ", readable(zone, text)) for text in parts[::2]]
     parts[1::2] = [f"{names[sku]} ({sku})" if names.get(sku) else sku for sku in parts[1::2]]
     return "".join(parts)
-
-
-def template_filter(context: Context, sentence: str, *, zone: tzinfo) -> str:
-    """Apply `in_shop_words` with the page's `product_names`."""
-    return in_shop_words(zone, sentence, context.get("product_names", {}))

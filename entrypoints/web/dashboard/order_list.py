@@ -22,7 +22,6 @@ from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.streams import order_stream, require_order_id
-from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.orders import current_total
@@ -71,7 +70,6 @@ def index(context: RequestContext) -> Page:
         "views": _order_views(context, [order.summary for order in orders]),
         "current_total": current_total,
         "params": params,
-        "statuses": order_statuses,
         "tabs": TABS,
         "tab": tab,
         "other_params": {name: value for name, value in params.items() if name not in TABS[tab]},

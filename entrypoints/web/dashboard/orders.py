@@ -43,7 +43,6 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
 from orderwright.domain.values import Address, by_line
-from orderwright.entrypoints.web.dashboard import order_statuses
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
@@ -109,7 +108,6 @@ def show(context: RequestContext, order_id: str) -> Page:
         "changes": changes(before, order) if as_of else [],
         "problems": problems,
         "actions": None if as_of else order_actions(order, problems, has_failed_step=bool(dead_letters)),
-        "statuses": order_statuses,
         "failed_steps": failed_steps(view),
         "product_names": {decode_id(line.sku): line.name for line in named.placed.lines_by_number().values()},
         "waiting": {} if as_of else queries.order_detail.promises.waiting_lines(view),

@@ -1,19 +1,33 @@
-"""Convert the result of a dashboard view to an HTTP response.
+"""Convert the result of a dashboard view to an HTTP response, and serve the static files.
 
-This module adds the template variables that all pages use, and one-time status messages (flash messages).
+This module adds the template variables that all pages use, and one-time status messages (flash messages). The Jinja
+templates escape HTML in the values that they display, and replace control characters with visible text.
 """
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
-from datetime import tzinfo
+from datetime import datetime, tzinfo
+from functools import cache, partial
+from hashlib import sha256
+from importlib.resources import files
 from typing import Any
 from urllib.parse import quote, unquote
+from uuid import uuid4
 
+import orjson
+from jinja2 import Environment, pass_context
+from markupsafe import Markup
 from werkzeug import Request, Response
+from werkzeug.exceptions import NotFound
 from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
-from orderwright.entrypoints.web.dashboard import rendering
+from orderwright.application.files.html_templates import html_environment
+from orderwright.application.queries.display_formatting import format_duration
+from orderwright.entrypoints.web.dashboard import display_text, formatting
+from orderwright.entrypoints.web.dashboard.action_buttons import buttons
+from orderwright.entrypoints.web.dashboard.item_wording import in_shop_words
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect
@@ -23,6 +37,13 @@ WARNING_PREFIX = "!"
 ORDER_IN_QUERY = "-"
 FLASH_MAX_AGE_S = 60
 MAX_FLASH_LENGTH = 1_000
+STATIC_TYPES = {
+    "dashboard.css": "text/css",
+    "dashboard.js": "text/javascript",
+    "icon.svg": "image/svg+xml",
+    "pack.css": "text/css",
+    "pack.js": "text/javascript",
+}
 
 
 @dataclass(slots=True)
@@ -72,7 +93,7 @@ class ResponseBuilder:
             "errors": {},
             **page.data,
         }
-        text = rendering.environment(self.zone).get_template(page.template).render(data)
+        text = _environment(self.zone).get_template(page.template).render(data)
         response = Response(text, page.status, mimetype="text/html")
         if flash:
             response.delete_cookie(FLASH_COOKIE)
@@ -90,3 +111,58 @@ class ResponseBuilder:
         response.set_cookie(
             name, value, max_age=max_age, secure=self.is_https(), httponly=True, samesite="Strict", path="/"
         )
+
+
+def static_response(request: Request, name: str) -> Response:
+    if name not in STATIC_TYPES:
+        raise NotFound
+    response = Response(_static_file(name), mimetype=STATIC_TYPES[name])
+    response.headers["Cache-Control"] = "no-cache"
+    response.set_etag(_version(name))
+    return response.make_conditional(request)
+
+
+def _time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
+    """Render a `<time>` element in the shop's time zone. dashboard.js adds the browser's time as a tooltip."""
+    if value is None:
+        return Markup("")
+    when = datetime.fromisoformat(value) if isinstance(value, str) else value
+    with suppress(OverflowError):  # a deadline at the end of the year 9999
+        when = when.astimezone(zone)
+    text = formatting.time(zone, when, seconds=seconds)
+    return Markup(f'<time datetime="{when.isoformat(timespec="seconds")}">{text}</time>')  # noqa: S704 - only a date
+
+
+def _as_json(data: Any) -> str:  # noqa: ANN401 - arbitrary event data
+    """Format data as indented JSON."""
+    return orjson.dumps(data, default=str, option=orjson.OPT_INDENT_2 | orjson.OPT_NON_STR_KEYS).decode()
+
+
+@cache
+def _static_file(name: str) -> bytes:
+    """Read a bundled static file."""
+    return files(__package__).joinpath("static", name).read_bytes()
+
+
+@cache
+def _version(name: str) -> str:
+    """Return a static file's content hash, for cache busting."""
+    return sha256(_static_file(name)).hexdigest()[:12]
+
+
+@cache
+def _environment(zone: tzinfo) -> Environment:
+    """Return the shared Jinja environment."""
+    env = html_environment(__package__)
+    env.filters |= {
+        "timestamp": partial(_time_element, zone),
+        "duration": format_duration,
+        "upper_first": lambda text: text[:1].upper() + text[1:],
+        "as_json": _as_json,
+        "money": formatting.money,
+        "day": formatting.day,
+        "readable": pass_context(lambda context, text: formatting.readable(zone, context["protect"](text))),
+        "shop_words": pass_context(lambda context, text: in_shop_words(zone, text, context.get("product_names", {}))),
+    }
+    env.globals |= {"labels": display_text, "buttons": buttons, "version": _version, "new_form_id": lambda: uuid4().hex}
+    return env

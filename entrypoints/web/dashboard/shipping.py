@@ -21,7 +21,7 @@ from orderwright.application.shipping.pick_list_pages import packing
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.shipping import CustomsEntry
-from orderwright.entrypoints.web.dashboard import batch_shipping, pick_list
+from orderwright.entrypoints.web.dashboard import pick_list
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, lines, parse_amount, parse_id
 from orderwright.entrypoints.web.dashboard.item_wording import product_names
@@ -256,8 +256,8 @@ def _optional_number(form: dict[str, str], name: str) -> int | None:
 
 ROUTES = (
     Route("/warehouse", "warehouse", Role.LOOK, pick_list.index),
-    Route("/ship-parcels/preview", "preview_shipping", Role.WAREHOUSE, batch_shipping.preview, "POST"),
-    Route("/ship-parcels", "ship_parcels", Role.WAREHOUSE, batch_shipping.ship, "POST"),
+    Route("/ship-parcels/preview", "preview_shipping", Role.WAREHOUSE, pick_list.preview_shipping, "POST"),
+    Route("/ship-parcels", "ship_parcels", Role.WAREHOUSE, pick_list.ship_parcels, "POST"),
     Route("/slips", "slips", Role.WAREHOUSE, partial(print_batch, "slips")),
     Route("/slip/<int:number>/<key:order_id>", "slip", Role.WAREHOUSE, partial(print_parcel, "slips")),
     Route("/labels", "labels", Role.WAREHOUSE, partial(print_batch, "labels")),
