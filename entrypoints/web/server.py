@@ -19,7 +19,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from threading import Event
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
+from wsgiref.types import WSGIApplication
 
 import msgspec
 import structlog
@@ -31,9 +32,6 @@ from waitress.task import ErrorTask, ThreadedTaskDispatcher
 from orderwright.application.api.error_responses import MEDIA_TYPE, to_problem
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-
-if TYPE_CHECKING:
-    from wsgiref.types import WSGIApplication
 
 log = structlog.get_logger()
 logging.getLogger("waitress.queue").setLevel(logging.ERROR)  # otherwise logs every queued request
@@ -237,7 +235,7 @@ class _Listener(TcpWSGIServer):
 
 
 def _listener(
-    application: "WSGIApplication", address: Address, sockets: dict[int, Any], max_body_bytes: int
+    application: WSGIApplication, address: Address, sockets: dict[int, Any], max_body_bytes: int
 ) -> _Listener:
     """Bind the listening socket. Raise `Misconfigured` on failure."""
     try:
@@ -268,7 +266,7 @@ class Server:
 
     def __init__(  # noqa: PLR0913 - the last two are optional
         self,
-        application: "WSGIApplication",
+        application: WSGIApplication,
         address: Address,
         *,
         grace_s: float,

@@ -6,7 +6,8 @@ The `--serve` option selects which of these parts the process loads and serves.
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from threading import Event, Thread
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Response
@@ -21,9 +22,6 @@ from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Health, Server
-
-if TYPE_CHECKING:
-    from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
@@ -96,7 +94,7 @@ class Mount(NamedTuple):
     """
 
     prefix: str
-    application: "WSGIApplication"
+    application: WSGIApplication
     task: BackgroundTask | None = None
     startup_path: Callable[[], str] | None = None
     max_body_bytes: int = MAX_BODY_BYTES
@@ -231,28 +229,28 @@ def build_web_process(
     )
 
 
-def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIApplication":
+def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> WSGIApplication:
     by_prefix = {mount.prefix: mount.application for mount in mounts}
     default = by_prefix.pop("", Response("not found\n", 404))
     by_prefix |= {old: by_prefix[new] for old, new in PATH_PREFIXES.items() if new in by_prefix}
     return DispatcherMiddleware(default, {**by_prefix, "/healthz": _health(is_ready)})
 
 
-def _with_trace_context(application: "WSGIApplication") -> "WSGIApplication":
+def _with_trace_context(application: WSGIApplication) -> WSGIApplication:
     """Handle each request in the trace that its `traceparent` header names."""
 
-    def respond(environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+    def respond(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         with use_traceparent(environ.get("HTTP_TRACEPARENT")):
             return application(environ, start_response)
 
     return respond
 
 
-def _health(is_ready: Callable[[], bool]) -> "WSGIApplication":
+def _health(is_ready: Callable[[], bool]) -> WSGIApplication:
     """Create the readiness endpoint. It does no I/O, so probes can call it at any rate."""
     ready, not_ready = Response("ok\n"), Response("not ready\n", 503, {"Retry-After": str(RETRY_AFTER_S)})
 
-    def respond(environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+    def respond(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         return (ready if is_ready() else not_ready)(environ, start_response)
 
     return respond

@@ -15,8 +15,8 @@ from ipaddress import IPv6Address
 from mimetypes import guess_extension
 from threading import Lock
 from time import monotonic
-from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
+from wsgiref.types import StartResponse, WSGIEnvironment
 
 import structlog
 from werkzeug import Request, Response
@@ -28,13 +28,9 @@ from orderwright.application.customer_page.orders import CustomerOrders, OpenedO
 from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.order import Service
 from orderwright.domain.returns import ReturnReason
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.customer.rendering import Access, PageRenderer
 from orderwright.entrypoints.web.trusted_proxy import TrustedProxy
-
-if TYPE_CHECKING:
-    from _typeshed.wsgi import StartResponse, WSGIEnvironment
-
-    from orderwright.entrypoints.bootstrap import Runtime
 
 log = structlog.get_logger()
 
@@ -58,7 +54,7 @@ _QUANTITY_FIELD = re.compile(r"line-([0-9]{1,6})")
 class CustomerApplication:
     """Thread-safe. Invalid settings or templates raise `Misconfigured`. It connects to the database on first use."""
 
-    def __init__(self, runtime: "Runtime") -> None:
+    def __init__(self, runtime: Runtime) -> None:
         settings = runtime.settings
         if (links := CustomerLinks.from_settings(settings)) is None:
             raise Misconfigured("the customer's page requires the settings customer_url and customer_link_keys")
@@ -82,7 +78,7 @@ class CustomerApplication:
             tracking_url=runtime.queries.tracking_url(),
         )
 
-    def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         try:
             response = self._dispatch(Request(environ))
         except HTTPException:

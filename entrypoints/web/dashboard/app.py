@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Mapping
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 from uuid import uuid4
+from wsgiref.types import StartResponse, WSGIEnvironment
 
 import structlog
 from werkzeug import Request, Response
@@ -12,6 +12,7 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import item_wording, products
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, Login, is_same_origin
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
@@ -19,11 +20,6 @@ from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, Resp
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
 from orderwright.entrypoints.web.dashboard.views import Caches, Page, Redirect, RequestContext, Route, ViewResult
 from orderwright.entrypoints.web.legacy_urls import current_parameters, current_path
-
-if TYPE_CHECKING:
-    from _typeshed.wsgi import StartResponse, WSGIEnvironment
-
-    from orderwright.entrypoints.bootstrap import Runtime
 
 log = structlog.get_logger()
 
@@ -48,7 +44,7 @@ class _Request(Request):
 class Dashboard:
     """Thread-safe WSGI application. It connects to the database on first use."""
 
-    def __init__(self, runtime: "Runtime", startup_key: str = "") -> None:
+    def __init__(self, runtime: Runtime, startup_key: str = "") -> None:
         self._startup_key = startup_key
         self._runtime = runtime
         self._caches = Caches(runtime)
@@ -69,7 +65,7 @@ class Dashboard:
             has_no_users = True
         return f"/?key={self._authenticator.key}" if has_no_users else "/"
 
-    def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+    def __call__(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
         environ["PATH_INFO"] = current_path(environ.get("PATH_INFO", ""))
         zone = self._runtime.settings.zone
         with _Request(environ) as request:  # closes uploaded files

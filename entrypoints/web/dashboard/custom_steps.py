@@ -5,7 +5,6 @@ Each form carries the key of one run, so a stale page cannot change a later run.
 
 from itertools import groupby, islice
 from operator import attrgetter
-from typing import TYPE_CHECKING
 
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.custom_steps.commands import CompleteStep, RetryStep, SkipStep
@@ -20,9 +19,6 @@ from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_id, r
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
-if TYPE_CHECKING:
-    from orderwright.application.custom_steps.queries import OrderStep
-
 PAGE_SIZE = 50
 ALL_STEPS = "*"
 """The value of a form's `list` field if the operator came from the unfiltered list."""
@@ -33,9 +29,7 @@ def index(context: RequestContext) -> Page:
     queries, name, after = context.runtime.queries, context.query_param("step"), context.query_param("after")
     unfinished = queries.unfinished_steps(after=parse_id(after, "after") if after else "")
     started = (step for step in unfinished if step.status != "planned" and name in {None, step.name})
-    orders: list[list[OrderStep]] = [
-        list(steps) for _, steps in islice(groupby(started, attrgetter("order_id")), PAGE_SIZE + 1)
-    ]
+    orders = [list(steps) for _, steps in islice(groupby(started, attrgetter("order_id")), PAGE_SIZE + 1)]
     views = read_views(queries.event_log, [parse_id(steps[0].order_id) for steps in orders])
     data = {
         "failed_steps": failed_steps(*views),

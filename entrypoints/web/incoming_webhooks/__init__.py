@@ -6,6 +6,7 @@ change later.
 """
 
 from typing import TYPE_CHECKING
+from wsgiref.types import WSGIApplication
 
 from orderwright.application.ports.incoming_webhooks import SHOP_ORDER, WebhookEvent
 from orderwright.domain.errors import Misconfigured
@@ -17,9 +18,6 @@ from orderwright.entrypoints.web.incoming_webhooks.endpoints import (
     service_endpoint,
 )
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-
-if TYPE_CHECKING:
-    from wsgiref.types import WSGIApplication
 
 __all__ = ["create_webhooks", "signed_endpoints"]
 
@@ -36,7 +34,7 @@ def signed_endpoints(runtime: Runtime) -> dict[str, Endpoint]:
     return endpoints
 
 
-def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
+def create_webhooks(runtime: Runtime) -> tuple[WSGIApplication, InboxProcessor]:
     """Create the endpoints' application and the inbox processor. Raise `Misconfigured` if no endpoint has a secret."""
     endpoints = signed_endpoints(runtime)
     if not endpoints:

@@ -9,7 +9,8 @@ The endpoints respond with these HTTP statuses:
 
 import time
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
+from wsgiref.types import WSGIApplication
 
 import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -24,9 +25,6 @@ from orderwright.application.ports.incoming_webhooks import (
 from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
-
-if TYPE_CHECKING:
-    from wsgiref.types import WSGIApplication
 
 log = structlog.get_logger()
 
@@ -65,7 +63,7 @@ def service_endpoint(secrets: Secrets) -> Endpoint:
     return endpoint
 
 
-def application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent], object]) -> "WSGIApplication":
+def application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent], object]) -> WSGIApplication:
     warnings = _ThrottledLog()
 
     def respond(request: Request) -> Response:
