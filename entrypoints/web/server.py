@@ -71,18 +71,6 @@ class Address:
     descriptor: int | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Health:
-    """The application's state. The main loop calls these functions, so they must not block.
-
-    `is_ready` supplies the readiness for the heartbeat. `lacks_database` returns whether a path needs the database and
-    the database is unavailable.
-    """
-
-    is_ready: Callable[[], bool]
-    lacks_database: Callable[[str], bool]
-
-
 class _ErrorTask(ErrorTask):
     """Responds to a request that waitress refuses, for example for its size. API clients get RFC 9457 details."""
 
@@ -262,7 +250,11 @@ def _listener(
 
 
 class Server:
-    """Binds on construction and serves during `run`. Small POST requests to `batched_paths` have their own threads."""
+    """Binds on construction and serves during `run`. Small POST requests to `batched_paths` have their own threads.
+
+    `is_ready` supplies the readiness for the heartbeat. `lacks_database` returns whether a path needs the database and
+    the database is unavailable. The main loop calls both functions, so they must not block.
+    """
 
     def __init__(  # noqa: PLR0913 - the last two are optional
         self,
@@ -271,18 +263,19 @@ class Server:
         *,
         grace_s: float,
         heartbeat: HeartbeatPort,
-        health: Health,
+        is_ready: Callable[[], bool],
+        lacks_database: Callable[[str], bool],
         max_body_bytes: int = MAX_BODY_BYTES,
         batched_paths: Sequence[str] = (),
     ) -> None:
         self._address = address
         self._grace_s = grace_s
         self._heartbeat = heartbeat
-        self._is_ready = health.is_ready
+        self._is_ready = is_ready
         self.stopping = Event()
         self._sockets: dict[int, Any] = {}
         self._listener = _listener(application, address, self._sockets, max_body_bytes)
-        self._listener.lacks_database = health.lacks_database
+        self._listener.lacks_database = lacks_database
         self._listener.batched_pools = {path: _Pool(BATCHED_THREADS) for path in batched_paths}
         self._next_check_at = self._overloaded_until = self._quiet_until = 0.0
         self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - missing from the type stubs

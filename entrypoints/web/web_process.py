@@ -21,7 +21,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
-from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Health, Server
+from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Server
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
@@ -164,7 +164,8 @@ class WebProcess:
             address,
             grace_s=grace_s,
             heartbeat=heartbeat,
-            health=Health(is_ready=self._is_ready, lacks_database=self._lacks_database),
+            is_ready=self._is_ready,
+            lacks_database=self._lacks_database,
             max_body_bytes=max((mount.max_body_bytes for mount in mounts), default=MAX_BODY_BYTES),
             batched_paths=[path for mount in mounts for path in mount.batched_paths],
         )

@@ -1,4 +1,8 @@
-"""Receive webhooks: verify each request's signature, then store its payload as a `WebhookEvent`.
+"""Incoming webhooks at /webhooks/stripe, /webhooks/easypost, /webhooks/shops/NAME and /webhooks/services.
+
+An endpoint verifies the signature, saves the webhook in the database and responds. A background worker then fetches the
+current status from the sending service and updates the order. If a webhook is lost, periodic polling finds the same
+change later.
 
 The endpoints respond with these HTTP statuses:
 
@@ -19,12 +23,15 @@ from werkzeug.wrappers import Request, Response
 from orderwright.application.ports.incoming_webhooks import (
     IDEMPOTENCY_KEY_PATTERN,
     SERVICES,
+    SHOP_ORDER,
     WebhookEvent,
     WebhookSource,
 )
 from orderwright.application.webhook_signatures import InvalidSignature, verify_signature
-from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
+from orderwright.domain.errors import Misconfigured, StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
 
 log = structlog.get_logger()
 
@@ -35,13 +42,47 @@ Endpoint = Callable[[Request, bytes], WebhookEvent | None]
 """Verifies and parses a request. Raises `InvalidSignature` or `UndecodableMessage`."""
 
 
+def signed_endpoints(runtime: Runtime) -> dict[str, Endpoint]:
+    """Create the endpoints that have a signing secret, by path."""
+    endpoints = {f"/{name}": _provider_endpoint(source) for name, source in runtime.webhooks.sources().items()}
+    if (secrets := runtime.webhooks.service_secrets()) is not None:
+        endpoints["/services"] = _service_endpoint(secrets)
+    if runtime.settings.shops:
+        from orderwright.entrypoints.bootstrap import shops
+
+        endpoints |= {f"/shops/{name}": _provider_endpoint(source) for name, source in shops.webhook_sources(runtime)}
+    return endpoints
+
+
+def create_webhooks(runtime: Runtime) -> tuple[WSGIApplication, InboxProcessor]:
+    """Create the endpoints' application and the inbox processor. Raise `Misconfigured` if no endpoint has a secret."""
+    endpoints = signed_endpoints(runtime)
+    if not endpoints:
+        raise Misconfigured(
+            f"webhooks require {', '.join(runtime.webhooks.secret_settings())} or service_token, or a shop's webhook_secret, to verify signatures "
+            "(docs/how-to/external-services.md)"
+        )
+    inbox, processor = runtime.webhooks.inbox(), runtime.webhooks.processor(runtime.messaging.wakeup_sender())
+
+    def store(event: WebhookEvent) -> None:
+        if event.kind == SHOP_ORDER:
+            from orderwright.entrypoints.bootstrap import shops
+
+            shops.progress(runtime).wake(event.service, event.about)
+        else:
+            inbox.add(event)
+            processor.wake()
+
+    return _application(endpoints, store), processor
+
+
 class _ServiceWebhook(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
 
     key: Annotated[str, Field(max_length=1000, pattern=IDEMPOTENCY_KEY_PATTERN)]
 
 
-def provider_endpoint(source: WebhookSource) -> Endpoint:
+def _provider_endpoint(source: WebhookSource) -> Endpoint:
     def endpoint(request: Request, body: bytes) -> WebhookEvent | None:
         source.verify(request.headers.get(source.signature_header, ""), body, source.secrets())
         return source.parse(body)
@@ -49,7 +90,7 @@ def provider_endpoint(source: WebhookSource) -> Endpoint:
     return endpoint
 
 
-def service_endpoint(secrets: Secrets) -> Endpoint:
+def _service_endpoint(secrets: Secrets) -> Endpoint:
     """Create the endpoint for custom services, which send `{"key": "..."}` with a request's idempotency key."""
 
     def endpoint(request: Request, body: bytes) -> WebhookEvent:
@@ -63,7 +104,7 @@ def service_endpoint(secrets: Secrets) -> Endpoint:
     return endpoint
 
 
-def application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent], object]) -> WSGIApplication:
+def _application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent], object]) -> WSGIApplication:
     warnings = _ThrottledLog()
 
     def respond(request: Request) -> Response:
