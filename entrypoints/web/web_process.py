@@ -10,7 +10,7 @@ from typing import NamedTuple, Protocol
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
-from werkzeug.wrappers import Response
+from werkzeug.wrappers import Request, Response
 
 from orderwright.application.api.operation import BASE_PATH
 from orderwright.application.api.submission import MAX_REQUEST_BYTES
@@ -250,8 +250,4 @@ def _with_trace_context(application: WSGIApplication) -> WSGIApplication:
 def _health(is_ready: Callable[[], bool]) -> WSGIApplication:
     """Create the readiness endpoint. It does no I/O, so probes can call it at any rate."""
     ready, not_ready = Response("ok\n"), Response("not ready\n", 503, {"Retry-After": str(RETRY_AFTER_S)})
-
-    def respond(environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
-        return (ready if is_ready() else not_ready)(environ, start_response)
-
-    return respond
+    return Request.application(lambda _request: ready if is_ready() else not_ready)

@@ -38,8 +38,7 @@ def index(context: RequestContext) -> Page:
 
 def today(context: RequestContext) -> Page:
     """Show only the figures of the shop's day."""
-    runtime = context.runtime
-    return Page("today.html", {"today": runtime.queries.shop_day(), "zone": runtime.settings.zone})
+    return Page("today.html", {"today": context.runtime.queries.shop_day(), "zone": context.runtime.settings.zone})
 
 
 def item_form(name: str, context: RequestContext, order_id: str) -> Page:

@@ -88,17 +88,16 @@ def show(context: RequestContext, order_id: str) -> Page:
     current = _load(context, order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
-    queries = context.runtime.queries
+    runtime = context.runtime
+    queries = runtime.queries
     view = order.view
     [named] = queries.products.named([view])
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
-    dead_letters = (
-        [] if as_of else context.runtime.dead_letter_manager().page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
-    )
+    dead_letters = [] if as_of else runtime.dead_letter_manager().page(criteria, limit=MAX_DEAD_LETTERS, newest=True)
     problems = [item for item in order.attention if item.kind not in {Kind.HOLD, Kind.UNPAID}]  # the status has those
     texts, gift_message = order_texts(view, queries.pick_list.keys())
     history = [event.recorded for event in order.events]
-    timeout = context.runtime.handler().policy.unheard_of
+    timeout = runtime.handler().policy.unheard_of
     data = {
         "order": order.summary,
         "detail": order,
@@ -124,7 +123,7 @@ def show(context: RequestContext, order_id: str) -> Page:
         "tracking_url": queries.tracking_url(),
         "dead_letters": dead_letters,
         "timeline": list(timeline(current)),
-        "story": tell_story(named, history, context.runtime.settings.zone, timeout),
+        "story": tell_story(named, history, runtime.settings.zone, timeout),
         "revealed": revealed,
         "customer": order.person if revealed else None,
         "customer_page": customer_page_state(context, view.order_id),

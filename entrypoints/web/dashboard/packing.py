@@ -16,6 +16,7 @@ from orderwright.application.commands.result import Status
 from orderwright.application.shipping import packing
 from orderwright.application.shipping.batch_types import Selection
 from orderwright.application.shipping.item_codes import matching_skus
+from orderwright.application.shipping.pick_list import order_texts
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
@@ -250,8 +251,8 @@ def _page(context: RequestContext, box: _Box | None, message: str, status: int =
 def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[str, Any]:
     """Describe the contents. Personalization and gift messages are personal data, so showing them is logged."""
     placed = box.view.placed
-    person = context.runtime.queries.pick_list.keys().decrypt_person(placed.person)
-    texts, order_lines = placed.line_texts(person), {line.number: line for line in placed.lines}
+    texts, gift_message = order_texts(box.view, context.runtime.queries.pick_list.keys())
+    order_lines = {line.number: line for line in placed.lines}
     bundles = {bundle.line.number: decode_id(bundle.line.sku) for bundle in placed.bundles}
     goods = [
         {
@@ -265,7 +266,6 @@ def _goods(context: RequestContext, box: _Box, scanned: Counter[int]) -> dict[st
         }
         for units in box.view.fulfillments[box.number].units
     ]
-    gift_message = person.gift_message if person else ""
     if gift_message or any(item["text"] for item in goods):
         context.runtime.web_users().log_data_access(context.user.actor, [f"packing texts of order {box.order_id}"])
     return {"goods": goods, "gift_message": gift_message, "service": placed.service}

@@ -38,11 +38,11 @@ def by_minute(counts: Mapping[datetime, int], now: datetime, minutes: int) -> li
 def chart(title: str, counts: Sequence[int], y_max: int) -> Chart:
     """Build a chart whose axis reaches at least `y_max`. Charts to be compared must share it."""
     y_max = _round_up(y_max)
-    bars = (
-        f"M{index}.1 {HEIGHT:g}v-{_height(count, y_max):g}h.8V{HEIGHT:g}z"
-        for index, count in enumerate(counts)
-        if count
-    )
+    bars = []
+    for index, count in enumerate(counts):
+        if count:
+            height = round(max(MIN_BAR_HEIGHT, HEIGHT * count / y_max), 1)
+            bars.append(f"M{index}.1 {HEIGHT:g}v-{height:g}h.8V{HEIGHT:g}z")
     return Chart(title=title, total=sum(counts), peak=max(counts), y_max=y_max, minutes=len(counts), bars="".join(bars))
 
 
@@ -50,10 +50,6 @@ def _round_up(count: int) -> int:
     """Return a round, even axis maximum, so that the middle tick is a whole number."""
     magnitude: int = 10 ** (len(str(max(count - 1, 0))) - 1)
     return next(step * magnitude for step in (2, 4, 6, 8, 10) if step * magnitude >= count)
-
-
-def _height(count: int, y_max: int) -> float:
-    return round(max(MIN_BAR_HEIGHT, HEIGHT * count / y_max), 1)
 
 
 def show(context: RequestContext) -> Page:

@@ -233,17 +233,16 @@ def _confirm(context: RequestContext, command: SettlingCommand, success: str, re
 
 def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:
     """Describe the terms that the command's effect does not show."""
+    handler = context.runtime.handler()
     if command.fee:
-        currency = context.runtime.handler().currency(parse_id(command.order_id))
+        currency = handler.currency(parse_id(command.order_id))
         yield f"A fee of {money(command.fee, currency)} is withheld."
     if command.shipping:
         yield "The refund includes shipping."
     if command.earlier_refunds:
         yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
     for number, sku in (command.skus or {}).items():
-        line = (
-            context.runtime.handler().load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
-        )
+        line = handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
         if line:  # the command refuses any other number
             name = context.runtime.queries.products.names([sku]).get(sku)
             yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")

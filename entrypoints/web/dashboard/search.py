@@ -96,9 +96,8 @@ def _by_email(context: RequestContext, email: str) -> Redirect:
 
 def _by_name(context: RequestContext, text: str) -> Redirect:
     """Log the search without its text. The result shows names, because staff must tell the matches apart."""
-    runtime = context.runtime
     context.runtime.web_users().log_data_access(context.user.actor, [NAME_SEARCH])
-    pseudonyms = runtime.queries.orders.customers_by_name(text[:MAX_TEXT_LENGTH], MAX_PSEUDONYMS + 1)
+    pseudonyms = context.runtime.queries.orders.customers_by_name(text[:MAX_TEXT_LENGTH], MAX_PSEUDONYMS + 1)
     if not pseudonyms:
         return _not_found("No order ID, tracking number or SKU matches your search, and no customer has this name.")
     values = {"customer": ",".join(pseudonyms[:MAX_PSEUDONYMS]), "reveal": None if context.shows_personal_data() else 1}
