@@ -8,10 +8,9 @@ contacting the server. After any error, you can submit the same order again with
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import islice
-from types import TracebackType
 from typing import Self
 
+from orderwright.application.concurrency.batches import batches
 from orderwright.application.intake.accept import Outcome, Refused
 from orderwright.application.submission import Refusal, parse_order
 from orderwright.application.submission.input_types import Document, to_json
@@ -93,8 +92,7 @@ class OrderProducer:
             Transient: A batch failed, with the same errors and timeouts as in `submit`. Resubmit from the first order
                 that has no outcome.
         """
-        remaining = iter(orders)
-        while batch := list(islice(remaining, BATCH_SIZE)):
+        for batch in batches(orders, BATCH_SIZE):
             yield from self._submit(batch)
 
     def close(self) -> None:
@@ -104,9 +102,7 @@ class OrderProducer:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    def __exit__(self, *_: object) -> None:
         self.close()
 
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:

@@ -3,9 +3,9 @@
 Both transports return one result per order. After an error or a timeout, submitting the orders again is safe.
 """
 
-import threading
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
 from typing import TYPE_CHECKING, Protocol
 from urllib.parse import urlsplit
@@ -103,18 +103,19 @@ class BrokerTransport:
         self._replies = replies
         self._reply_to = reply_to
         self._timeout_s = timeout_s
-        self._pending: dict[str, _PendingRequest] = {}
+        self._pending: dict[str, Future[bytes]] = {}  # the awaited replies by correlation ID
         replies.start(self._on_reply)
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
-        pending = [self._register(document) for document in documents]
+        replies = {uuid4().hex: Future[bytes]() for _ in documents}
+        self._pending.update(replies)
         try:
-            self._publisher.publish([request.message for request in pending])
+            self._publisher.publish(list(map(self._message, documents, replies)))
             deadline = time.monotonic() + self._timeout_s
-            return [request.outcome(deadline) for request in pending]
+            return [_outcome(reply, deadline) for reply in replies.values()]
         finally:
-            for request in pending:
-                self._pending.pop(request.correlation_id, None)
+            for correlation_id in replies:
+                self._pending.pop(correlation_id, None)
 
     def close(self) -> None:
         self._replies.stop(3.0)
@@ -123,43 +124,27 @@ class BrokerTransport:
         self._publisher.close()
         self._on_close()
 
-    def _register(self, document: bytes) -> "_PendingRequest":
-        correlation_id = uuid4().hex
-        message = messaging.Outbound(
+    def _message(self, document: bytes, correlation_id: str) -> messaging.Outbound:
+        return messaging.Outbound(
             queue=messaging.INTAKE_QUEUE,
             body=document,
             correlation_id=correlation_id,
             reply_to=self._reply_to,
             headers=trace_headers(),
         )
-        pending = self._pending[correlation_id] = _PendingRequest(correlation_id, message)
-        return pending
 
     def _on_reply(self, inbound: messaging.Inbound) -> None:
-        """Deliver a reply to its pending request. Late replies are acknowledged and dropped."""
-        pending = self._pending.get(inbound.correlation_id or "")
-        if pending is not None:
-            pending.set_reply(inbound.body)
+        """Deliver a reply to its pending request. Late and repeated replies are acknowledged and dropped."""
+        reply = self._pending.pop(inbound.correlation_id or "", None)
+        if reply is not None:
+            reply.set_result(inbound.body)
         inbound.ack()
 
 
-class _PendingRequest:
-    """A submitted order that is waiting for its reply."""
-
-    def __init__(self, correlation_id: str, message: messaging.Outbound) -> None:
-        self.correlation_id = correlation_id
-        self.message = message
-        self._replied = threading.Event()
-        self._body = b""
-
-    def set_reply(self, body: bytes) -> None:
-        self._body = body
-        self._replied.set()
-
-    def outcome(self, deadline: float) -> Outcome:
-        if not self._replied.wait(max(0.0, deadline - time.monotonic())):
-            raise OutcomeUnknown("no response from the intake process; it is safe to submit the order again")
-        try:
-            return decode_outcome(self._body)
-        except UndecodableMessage as error:
-            raise OutcomeUnknown("cannot decode the intake's response; it is safe to submit the order again") from error
+def _outcome(reply: Future[bytes], deadline: float) -> Outcome:
+    try:
+        return decode_outcome(reply.result(max(0.0, deadline - time.monotonic())))
+    except TimeoutError:
+        raise OutcomeUnknown("no response from the intake process; it is safe to submit the order again") from None
+    except UndecodableMessage as error:
+        raise OutcomeUnknown("cannot decode the intake's response; it is safe to submit the order again") from error
