@@ -115,7 +115,7 @@ class Client:
             Misconfigured: The settings are invalid, or there is no database. The client never creates one.
             Transient: The database is unreachable. The HTTP API is not contacted before the first call.
         """
-        from orderwright.entrypoints.client.transport_selection import transport_factory
+        from orderwright.entrypoints.client.connection import transport_factory
 
         return cls(transport_factory(url, token, by), timeout)
 

@@ -48,7 +48,7 @@ class OrderDesk:
             Misconfigured: The settings are invalid.
             StoreUnavailable: The database is unreachable.
         """
-        from orderwright.entrypoints.client.runtime_factory import open_runtime
+        from orderwright.entrypoints.client.connection import open_runtime
 
         runtime = open_runtime(database_url=url)
         try:

@@ -41,7 +41,7 @@ class Acceptor(Protocol):
 
 def open_transport(url: str | None = None) -> Transport:
     """Open the transport for a database or broker URL. Defaults to the database in the settings."""
-    from orderwright.entrypoints.client.runtime_factory import open_runtime
+    from orderwright.entrypoints.client.connection import open_runtime
 
     is_broker = url is not None and urlsplit(url).scheme in BROKER_SCHEMES
     runtime = open_runtime(broker_url=url) if is_broker else open_runtime(database_url=url)

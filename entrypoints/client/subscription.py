@@ -57,7 +57,7 @@ class Subscription:
             Misconfigured: The settings are invalid.
             StoreUnavailable: The database is unreachable.
         """
-        from orderwright.entrypoints.client.runtime_factory import open_runtime
+        from orderwright.entrypoints.client.connection import open_runtime
 
         matching = EventFilter(types=type_names([types] if isinstance(types, str) else types))
         runtime = open_runtime(database_url=url)

@@ -1,6 +1,6 @@
 """The Python clients warn before they create a database by accident."""
 
-from orderwright.entrypoints.client.runtime_factory import open_runtime
+from orderwright.entrypoints.client.connection import open_runtime
 
 
 def test_only_a_new_embedded_database_causes_a_warning(tmp_path, monkeypatch, caplog):

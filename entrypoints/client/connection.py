@@ -1,23 +1,26 @@
-"""Choose the Python client's transport (the HTTP API or PostgreSQL), based on the connection URL and the settings."""
+"""Load the settings and decide what the Python client classes connect to.
+
+`Client` gets a transport (the HTTP API or PostgreSQL), and the other classes get the dependency container (`Runtime`).
+"""
 
 import logging
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from orderwright.application.settings.startup_settings import Settings, load
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
+    from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.http_transport import HttpTransport
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
 
-log = logging.getLogger("orderwright")
+log = logging.getLogger("orderwright")  # prints warnings to standard error unless the program configures logging
 
 
 def transport_factory(
     url: str | None, token: str | None, actor: str
-) -> "Callable[[], HttpTransport | PostgresTransport]":
+) -> Callable[[], "HttpTransport | PostgresTransport"]:
     """Return a function that creates the transport. With an API URL and a token, the settings are not read."""
     is_http = url is not None and url.lower().startswith(("https://", "http://"))
     if url and is_http and token is not None:
@@ -34,13 +37,29 @@ def transport_factory(
     return _postgres(settings, actor)
 
 
-def _http(url: str, token: str) -> "Callable[[], HttpTransport]":
+def open_runtime(*, database_url: str | None = None, broker_url: str | None = None) -> "Runtime":
+    """Load the settings. Warn if they lead to a new embedded database, which usually means a missing variable."""
+    from orderwright.entrypoints.bootstrap import Runtime
+
+    settings, _ = load({"database_url": database_url, "broker_url": broker_url}, warn=log.warning)
+    uses_database = broker_url is None or broker_url == "pgmq://"
+    if uses_database and not settings.database_url and not (settings.data_dir / "postgres").exists():
+        log.warning(
+            "DATABASE_URL is not set, so Orderwright is creating a new, empty database in %s. No worker processes its "
+            "orders until you run `orderwright dev` on it. To use an existing installation, set DATABASE_URL or "
+            "ORDERWRIGHT_DATA_DIR.",
+            settings.data_dir.absolute(),
+        )
+    return Runtime(settings)
+
+
+def _http(url: str, token: str) -> Callable[[], "HttpTransport"]:
     from orderwright.entrypoints.client.http_transport import HttpTransport
 
     return lambda: HttpTransport(url, token.strip())
 
 
-def _postgres(settings: Settings, actor: str) -> "Callable[[], PostgresTransport]":
+def _postgres(settings: Settings, actor: str) -> Callable[[], "PostgresTransport"]:
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.client.postgres_transport import PostgresTransport
     from orderwright.entrypoints.demo.data_directory import with_dev_customer_page
