@@ -4,7 +4,7 @@ The binaries come from conda-forge or the operating system. This package starts 
 can recover safely from crashes. For example, it reuses a server that a crashed Orderwright process left running.
 """
 
-from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
-from orderwright.infrastructure.embedded.server import EmbeddedPostgres, EmbeddedStatus, ServerAddress
+from orderwright.infrastructure.embedded.binaries import find_binaries
+from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 
-__all__ = ["Binaries", "EmbeddedPostgres", "EmbeddedStatus", "ServerAddress", "find_binaries"]
+__all__ = ["EmbeddedPostgres", "find_binaries"]

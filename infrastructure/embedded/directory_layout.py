@@ -76,7 +76,7 @@ class Layout:
                 "--data-dir to a different, short path."
             )
         account.chown(directory)
-        make_private(directory)
+        directory.chmod(0o700)
         return directory
 
     def remove_runtime_directory(self) -> None:
@@ -132,11 +132,6 @@ class Layout:
             return int((self.data / "PG_VERSION").read_text(encoding="ascii"))
         except FileNotFoundError:
             return None
-
-
-def make_private(directory: Path) -> None:
-    """Restrict a directory to its owner."""
-    directory.chmod(0o700)
 
 
 def _write_private(path: Path, text: str) -> None:

@@ -21,9 +21,9 @@ from pathlib import Path
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries
-from orderwright.infrastructure.embedded.directory_layout import Layout, make_private
+from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.os_account import Account
-from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster, find_stale_pid
+from orderwright.infrastructure.embedded.postmaster import find_postmaster, find_stale_pid
 from orderwright.infrastructure.embedded.waiting import wait_until
 
 SUPERUSER = "postgres"
@@ -102,7 +102,7 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
         _run_initdb(account, [*command, *([] if sync else ["--no-sync"])], layout.directory)
     finally:
         password.unlink(missing_ok=True)
-    make_private(unfinished)
+    unfinished.chmod(0o700)
     try:
         unfinished.replace(layout.data)
     except OSError as error:
@@ -140,9 +140,11 @@ def start_server(launch: Launch, *, timeout_s: float) -> subprocess.Popen[bytes]
         child = _spawn(launch)
         if _became_ready(launch.layout, child, timeout_s=max(deadline - time.monotonic(), 1.0)):
             return child
-        log_output = _tail(launch.layout.log, log_offset)
+        log_output = launch.layout.log.read_bytes()[log_offset:].decode(errors="replace")
         if child.returncode is None:
-            _abort(child)
+            child.send_signal(signal.SIGQUIT)
+            with suppress(subprocess.TimeoutExpired):
+                child.wait(timeout=10)
             raise Misconfigured(f"PostgreSQL was not ready within {timeout_s:.0f} s; see {launch.layout.log}.")
         if not ORPHAN_ERRORS.search(log_output) or time.monotonic() > deadline:
             raise _startup_error(launch, log_output)
@@ -200,21 +202,6 @@ def _is_ready(layout: Layout, child: subprocess.Popen[bytes]) -> bool:
     return postmaster is not None and postmaster.pid == child.pid and postmaster.ready
 
 
-def _abort(child: subprocess.Popen[bytes]) -> None:
-    child.send_signal(signal.SIGQUIT)
-    with suppress(subprocess.TimeoutExpired):
-        child.wait(timeout=10)
-
-
-def stop_server(server: Postmaster, *, timeout_s: float) -> bool:
-    """Try a fast, then an immediate shutdown, and return whether the server exited. SIGKILL would leave orphans."""
-    for number in (signal.SIGINT, signal.SIGQUIT):
-        server.signal(number)
-        if wait_until(server.has_exited, timeout_s=timeout_s):
-            return True
-    return False
-
-
 def _startup_error(launch: Launch, log_output: str) -> Misconfigured:
     if PORT_ERRORS.search(log_output):
         return PortBusy(
@@ -226,9 +213,3 @@ def _startup_error(launch: Launch, log_output: str) -> Misconfigured:
 def _last_error(text: str) -> str:
     lines = [line for line in text.splitlines() if re.search(r"FATAL|error|could not", line)] or text.splitlines()
     return re.sub(r"^.*?(FATAL|LOG|initdb: error):\s*", "", lines[-1]).rstrip(".") + "." if lines else "no output."
-
-
-def _tail(path: Path, log_offset: int) -> str:
-    with path.open("rb") as file:
-        file.seek(log_offset)
-        return file.read().decode(errors="replace")

@@ -40,8 +40,7 @@ def _from_proc(pid: int) -> Process | None:
 
 
 def _from_ps(pid: int) -> Process | None:
-    columns = [_ps_column(pid, column) for column in ("stat", "lstart", "command")]
-    state, started, command = columns
+    state, started, command = (_ps_column(pid, column) for column in ("stat", "lstart", "command"))
     if not state or state.startswith("Z"):
         return None
     return Process(pid=pid, started=started, arguments=tuple(command.split()))

@@ -1,16 +1,18 @@
-"""Find the running embedded PostgreSQL server from its `postmaster.pid` file.
+"""Find the running embedded PostgreSQL server from its `postmaster.pid` file, and stop it.
 
 The file survives a crash, so this module checks that the PID still belongs to the server. It never deletes the file,
 because PostgreSQL needs it to detect processes left over from a crash.
 """
 
 import os
+import signal
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
+from orderwright.infrastructure.embedded.waiting import wait_until
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -27,11 +29,16 @@ class Postmaster:
     def pid(self) -> int:
         return self.process.pid
 
-    def signal(self, number: int) -> None:
-        with suppress(ProcessLookupError):
-            os.kill(self.pid, number)
+    def stop(self, *, timeout_s: float) -> bool:
+        """Try a fast, then an immediate shutdown, and return whether the server exited. SIGKILL would leave orphans."""
+        for number in (signal.SIGINT, signal.SIGQUIT):
+            with suppress(ProcessLookupError):
+                os.kill(self.pid, number)
+            if wait_until(self._has_exited, timeout_s=timeout_s):
+                return True
+        return False
 
-    def has_exited(self) -> bool:
+    def _has_exited(self) -> bool:
         process = find_process(self.pid)
         return process is None or process.started != self.process.started
 

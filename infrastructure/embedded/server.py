@@ -19,14 +19,7 @@ from psycopg.conninfo import make_conninfo
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout
-from orderwright.infrastructure.embedded.launch import (
-    SUPERUSER,
-    Launch,
-    PortBusy,
-    make_cluster,
-    start_server,
-    stop_server,
-)
+from orderwright.infrastructure.embedded.launch import SUPERUSER, Launch, PortBusy, make_cluster, start_server
 from orderwright.infrastructure.embedded.os_account import Account, choose_account
 from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
@@ -46,21 +39,20 @@ class ServerAddress:
 
     socket_directory: Path
     port: int
-    database: str
     listens_on_tcp: bool
     password: str = field(repr=False)
 
     @property
     def dsn(self) -> str:
         """The DSN for the Unix socket."""
-        return self.dsn_for(self.database)
+        return self.dsn_for(DATABASE)
 
     @property
     def tcp_dsn(self) -> str:
         """The DSN for 127.0.0.1, for clients that do not support Unix sockets."""
         if not self.listens_on_tcp:
             raise Misconfigured("The embedded PostgreSQL server was started without TCP, so it has no port.")
-        return self.dsn_for(self.database, host="127.0.0.1")
+        return self.dsn_for(DATABASE, host="127.0.0.1")
 
     def dsn_for(self, database: str, *, host: str | None = None) -> str:
         """Build a DSN with timeouts, which libpq does not set by default."""
@@ -105,13 +97,8 @@ class EmbeddedPostgres:
         self._durable = durable
         self._settings = {**({} if durable else NOT_DURABLE), **(settings or {})}
         self._binaries = binaries
-        self._owns = False
+        self.owns = False  # whether this instance owns the server, so that `stop` shuts it down
         self._child: Popen[bytes] | None = None
-
-    @property
-    def owns(self) -> bool:
-        """Whether this instance owns the server, so that `stop` shuts it down."""
-        return self._owns
 
     def start(self) -> ServerAddress:
         """Start the server unless it is running. Return once the database exists and accepts connections.
@@ -133,15 +120,15 @@ class EmbeddedPostgres:
 
     def stop(self) -> None:
         """Stop the server if this instance owns it."""
-        if not self._owns:
+        if not self.owns:
             return
         with self._layout.lock(timeout_s=START_TIMEOUT_S + STOP_TIMEOUT_S):
-            self._owns = False
+            self.owns = False
             self._reap()
             if self._layout.owner() != find_process(os.getpid()):
                 return  # the original server died and another process started the current one
             server = find_postmaster(self._layout)
-            if server is not None and not stop_server(server, timeout_s=STOP_TIMEOUT_S):
+            if server is not None and not server.stop(timeout_s=STOP_TIMEOUT_S):
                 raise Misconfigured(f"PostgreSQL (pid {server.pid}) did not stop; see {self._layout.log}.")
             self._layout.clear_owner()
             self._layout.remove_runtime_directory()
@@ -236,7 +223,6 @@ class EmbeddedPostgres:
         return ServerAddress(
             socket_directory=server.socket_directory,
             port=server.port,
-            database=DATABASE,
             listens_on_tcp=bool(server.tcp_address),
             password=self._layout.password(),
         )
@@ -245,7 +231,7 @@ class EmbeddedPostgres:
         process = find_process(os.getpid())
         if process is not None:
             self._layout.record_owner(process)
-        self._owns = True
+        self.owns = True
 
     def _wait_for_child(self) -> None:
         """Wait for a recently killed child to exit, so that it does not remain a zombie."""
@@ -268,6 +254,6 @@ def free_port() -> int:
 
 def _create_database(address: ServerAddress) -> None:
     with psycopg.connect(address.dsn_for(SUPERUSER), autocommit=True) as connection:
-        existing = connection.execute("SELECT 1 FROM pg_database WHERE datname = %s", [address.database]).fetchone()
+        existing = connection.execute("SELECT 1 FROM pg_database WHERE datname = %s", [DATABASE]).fetchone()
         if existing is None:
-            connection.execute(sql.SQL("CREATE DATABASE {}").format(sql.Identifier(address.database)))
+            connection.execute(sql.SQL("CREATE DATABASE {}").format(sql.Identifier(DATABASE)))
