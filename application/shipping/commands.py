@@ -57,6 +57,9 @@ class WarehouseReport(OrderCommand):
     def stock_streams(self, view: OrderView) -> set[str]:
         return view.parcel_stock(self._number(view))
 
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records)
+
     def _number(self, view: OrderView) -> int:
         """Return the given parcel number, or that of the only parcel which the caller can mean."""
         if self.parcel is not None:
@@ -165,8 +168,8 @@ class ShipParcel(WarehouseReport):
         _, latest = max(left)
         return shipping_notice(after, self.parcel or latest)
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        if not any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records):
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        if not super().matches(earlier, context):
             return False
         number = self._number(earlier.before)
         before = earlier.before.fulfillments[number]
@@ -208,9 +211,6 @@ class _PickupReport(WarehouseReport):
             parcel=number,
             units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
         )
-
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -13,6 +13,7 @@ from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.order_detail import order_events
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.settings.startup_settings import Settings
+from orderwright.application.shipping.barcodes import barcode_number
 from orderwright.application.shipping.batch_types import (
     PrintBatch,
     Selection,
@@ -23,7 +24,6 @@ from orderwright.application.shipping.batch_types import (
 from orderwright.application.shipping.html_documents import HTML, Slip, render_slips
 from orderwright.application.shipping.label_documents import LabelDocuments
 from orderwright.application.shipping.label_file import LabelFile
-from orderwright.application.shipping.parcel_barcodes import barcode_number
 from orderwright.application.shipping.pick_list import PickListQuery, pick_list_entry, reason_not_to_ship
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.errors import CommandRefused

@@ -116,9 +116,6 @@ class UnpackParcel(WarehouseReport):
         number = self._number(view)
         return Effect(parcel=number, units=with_skus(view, by_line(view.fulfillments[number].packed)))
 
-    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        return bool(earlier.find(ParcelUnpacked, self._stream(earlier.before)))
-
 
 @dataclass(frozen=True, kw_only=True)
 class _CheckedReport(WarehouseReport):

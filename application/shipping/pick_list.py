@@ -12,7 +12,7 @@ from orderwright.application.ports.encryption import REDACTED_PLACEHOLDER, Decry
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import ReadModels
 from orderwright.application.queries.event_view import REDACTED
-from orderwright.application.shipping.parcel_barcodes import find_parcel
+from orderwright.application.shipping.barcodes import find_parcel
 from orderwright.application.stock.products import ProductQuery
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units

@@ -14,8 +14,8 @@ from werkzeug import Response
 from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.result import Status
 from orderwright.application.shipping import packing
+from orderwright.application.shipping.barcodes import matching_skus
 from orderwright.application.shipping.batch_types import Selection
-from orderwright.application.shipping.item_codes import matching_skus
 from orderwright.application.shipping.pick_list import order_texts
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id

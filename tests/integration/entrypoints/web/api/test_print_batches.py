@@ -7,7 +7,7 @@ import pytest
 from typer.testing import CliRunner
 
 from orderwright import Client, commands
-from orderwright.application.shipping.parcel_barcodes import find_parcel
+from orderwright.application.shipping.barcodes import find_parcel
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Address
 from orderwright.entrypoints.cli.registry import app

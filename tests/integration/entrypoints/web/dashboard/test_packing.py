@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from orderwright import commands as c
+from orderwright.application.shipping.barcodes import barcode_number
 from orderwright.application.shipping.packing import PackParcel
-from orderwright.application.shipping.parcel_barcodes import barcode_number
 from orderwright.application.submission import parse_order, to_placed
 from orderwright.domain.bundles import Component, expand_lines
 from orderwright.domain.process import Policy
