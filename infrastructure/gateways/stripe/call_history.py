@@ -19,7 +19,7 @@ from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.checkout_payments import saved_method_of
+from orderwright.infrastructure.gateways.stripe.authorization import saved_method_of
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import to_authorization
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Refund, Session

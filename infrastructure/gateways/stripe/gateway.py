@@ -8,23 +8,13 @@ from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.stripe import (
-    call_history,
-    capture,
-    payment_state,
-    radar,
-    refund,
-    void,
-    webhook_events,
-)
-from orderwright.infrastructure.gateways.stripe.checkout_payments import CheckoutPayments
+from orderwright.infrastructure.gateways.stripe import call_history, payment_state, radar, settlement, webhook_events
+from orderwright.infrastructure.gateways.stripe.authorization import Authorizer
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
 from orderwright.infrastructure.gateways.stripe.payment_listing import StripePaymentListing
-from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
-from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
 API = "https://api.stripe.com"
 _REQUIRED_READS = {
@@ -49,23 +39,20 @@ class StripeGateway:
         self._client = client
         self._now = now
         self.listing = StripePaymentListing(client)
-        self._checkout_payments = CheckoutPayments(client, now)
-        self._saved_methods = SavedPaymentMethods(client, now)
+        self._authorizer = Authorizer(client, now)
 
     def authorize(self, request: outside.AuthorizePayment) -> Authorization:
-        payment_method = parse_token(request.token)
-        if isinstance(payment_method, SavedMethod):
-            return self._saved_methods.charge(request, payment_method)
-        return self._checkout_payments.accept(request, payment_method, self._saved_methods.charge)
+        return self._authorizer.authorize(request)
 
     def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused | outside.Pending:
-        return self._client.installation.reject_shared(request) or capture.capture(self._client, request, self._now())
+        rejection = self._client.installation.reject_shared(request)
+        return rejection or settlement.capture(self._client, request, self._now())
 
     def void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused | outside.Pending:
-        return self._client.installation.reject_shared(request) or void.void(self._client, request)
+        return self._client.installation.reject_shared(request) or settlement.void(self._client, request)
 
     def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused | outside.Pending:
-        return self._client.installation.reject_shared(request) or refund.refund(self._client, request)
+        return self._client.installation.reject_shared(request) or settlement.refund(self._client, request)
 
     def inquire(self, request: outside.PaymentRequest) -> outside.PaymentAnswer | None:
         """Look up the outcome of a request from object state and metadata; Stripe has no lookup by idempotency key.
@@ -74,13 +61,13 @@ class StripeGateway:
         """
         match request:
             case outside.AuthorizePayment():
-                return self._find_authorization(request)
+                return self._authorizer.find(request)
             case outside.CapturePayment():
-                return capture.find(self._client, request, self._now())
+                return settlement.find_capture(self._client, request, self._now())
             case outside.VoidPayment():
-                return void.find(self._client, request)
+                return settlement.find_void(self._client, request)
             case outside.RefundPayment():
-                return refund.find(self._client, request)
+                return settlement.find_refund(self._client, request)
             case _:
                 assert_never(request)
 
@@ -130,13 +117,6 @@ class StripeGateway:
             except KeyRefused:
                 denied.append(name)
         return f"the Stripe key cannot read {', '.join(denied)}" if denied else ""
-
-    def _find_authorization(self, request: outside.AuthorizePayment) -> Authorization | None:
-        """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""
-        payment_method = parse_token(request.token)
-        if isinstance(payment_method, SavedMethod):
-            return self._saved_methods.find(request, payment_method)
-        return self._checkout_payments.accept(request, payment_method, self._saved_methods.find)
 
 
 def stripe_gateway(

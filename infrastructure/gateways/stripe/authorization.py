@@ -1,4 +1,7 @@
-"""Verify a Stripe payment that a customer made at checkout, and write the order ID to the payment's metadata.
+"""Authorize a Stripe payment, with the customer's payment at checkout or with a saved card.
+
+Orderwright verifies a payment that the customer made at checkout, and writes the order ID to the payment's metadata.
+It charges a saved card while the customer is not present (/payments/save-and-reuse).
 
 The card authorization from the checkout may expire, or may not cover the order total. In either case, Orderwright needs
 a new authorization. It can request one only if the checkout saved the customer's payment method.
@@ -6,7 +9,7 @@ a new authorization. It can request one only if the checkout saved the customer'
 
 from collections.abc import Callable, Mapping
 from contextlib import nullcontext, suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -17,22 +20,74 @@ from orderwright.domain.outside import AuthorizePayment, PaymentDeclined, Pendin
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
 from orderwright.infrastructure.gateways.stripe import intent_status, radar
 from orderwright.infrastructure.gateways.stripe import metadata as tags
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
+from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path, require_success
 from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
-from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
-from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
+from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem, Resource, Session
+from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 A = TypeVar("A")
 
+LOOK_BACK = timedelta(days=30)
+"""How far back a status lookup searches. No authorization stays unresolved for longer."""
+_AMOUNT_ERROR_CODES = frozenset({"amount_too_small", "amount_too_large"})
 
-class CheckoutPayments:
+
+class Authorizer:
+    """Authorizes a payment in the way that its token names."""
+
     def __init__(self, client: Client, now: Callable[[], datetime]) -> None:
         self._client = client
         self._now = now
 
-    def accept(
+    def authorize(self, request: AuthorizePayment) -> intent_status.Authorization:
+        payment_method = parse_token(request.token)
+        if isinstance(payment_method, SavedMethod):
+            return self._charge(request, payment_method)
+        return self._accept_checkout(request, payment_method, self._charge)
+
+    def find(self, request: AuthorizePayment) -> intent_status.Authorization | None:
+        """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""
+        payment_method = parse_token(request.token)
+        if isinstance(payment_method, SavedMethod):
+            return self._find_charge(request, payment_method)
+        return self._accept_checkout(request, payment_method, self._find_charge)
+
+    def _charge(self, request: AuthorizePayment, payment_method: SavedMethod) -> intent_status.Authorization:
+        fields = {
+            "amount": to_stripe(request.amount),
+            "currency": request.amount.currency.lower(),
+            "customer": payment_method.customer,
+            "payment_method": payment_method.method,
+            "allowed_payment_method_types[]": "card",
+            "capture_method": "manual",
+            "confirm": "true",
+            "off_session": "true",
+            "error_on_requires_action": "true",
+            "payment_method_options[card][request_multicapture]": "if_available",
+            **tags.authorization_fields(request.order_id, request.key),
+            **WITH_CHARGE,
+        }
+        intent = self._client.send("payment_intents", to_stripe_key(request.key), fields, Intent)
+        if isinstance(intent, Problem) and _is_decline(intent):
+            return intent_status.to_decline(intent)
+        return intent_status.to_authorization(require_success(intent), request, self._now())
+
+    def _find_charge(
+        self, request: AuthorizePayment, payment_method: SavedMethod
+    ) -> intent_status.Authorization | None:
+        """Return the outcome of the authorization, or None if Stripe has no record of it."""
+        since = int((self._now() - LOOK_BACK).timestamp())
+        filters: Fields = {"customer": payment_method.customer, "created[gte]": since}
+        for summary in self._client.list("payment_intents", Page[IntentSummary], filters):
+            if self._client.installation.created(summary.metadata, to_stripe_key(request.key)):
+                intent = self._client.find(intent_path(summary.id), Intent, WITH_CHARGE)
+                return intent_status.to_authorization(intent, request, self._now())
+        return None
+
+    def _accept_checkout(
         self, request: AuthorizePayment, object_id: str, reauthorize: Callable[[AuthorizePayment, SavedMethod], A]
     ) -> intent_status.Authorization | A:
         """Use a checkout payment as the order's authorization. Idempotent.
@@ -102,12 +157,6 @@ class CheckoutPayments:
                 self._client.update(path, {f"metadata[{tags.EXPECTED}]": order}, Resource)
 
 
-def _expired_uncaptured(intent: Intent, now: datetime) -> bool:
-    """Return whether the customer authorized the payment and it then timed out, unlike an abandoned checkout."""
-    authorized = intent.latest_charge is not None and intent.last_payment_error is None
-    return authorized and intent.status == "canceled" and intent_status.has_expired(intent, now)
-
-
 def saved_method_of(intent: Intent) -> SavedMethod | None:
     """Return the card that the checkout saved. Other methods, such as Link, are never authorized again."""
     details = intent.latest_charge.payment_method_details if intent.latest_charge else None
@@ -116,3 +165,14 @@ def saved_method_of(intent: Intent) -> SavedMethod | None:
     if intent.customer and intent.payment_method and intent.setup_future_usage == "off_session":
         return SavedMethod(intent.customer, intent.payment_method)
     return None
+
+
+def _expired_uncaptured(intent: Intent, now: datetime) -> bool:
+    """Return whether the customer authorized the payment and it then timed out, unlike an abandoned checkout."""
+    authorized = intent.latest_charge is not None and intent.last_payment_error is None
+    return authorized and intent.status == "canceled" and intent_status.has_expired(intent, now)
+
+
+def _is_decline(problem: Problem) -> bool:
+    """Return whether another payment method could help: a card error, an amount out of range or a removed method."""
+    return problem.type == "card_error" or problem.code in _AMOUNT_ERROR_CODES or problem.param == "payment_method"
