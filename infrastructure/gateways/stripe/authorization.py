@@ -22,8 +22,7 @@ from orderwright.infrastructure.gateways.stripe import intent_status, radar
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path, require_success
-from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
-from orderwright.infrastructure.gateways.stripe.object_ownership import ANOTHER_ORDER
+from orderwright.infrastructure.gateways.stripe.metadata import ANOTHER_ORDER, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem, Resource, Session
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.session_payment import intent_of

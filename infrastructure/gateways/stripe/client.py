@@ -1,8 +1,12 @@
 """Low-level Stripe API client. It sends form-encoded requests, parses the responses and never retries.
 
 The client passes the Stripe secret key to its connection pool as an HTTP header and keeps no other copy.
+
+When a request fails, the exception type tells the worker whether a retry is allowed and whether Stripe may have
+executed the request. See /error-low-level, /api/idempotent_requests and /rate-limits.
 """
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from operator import call
@@ -10,16 +14,16 @@ from typing import TypeVar
 from urllib.parse import quote, urlencode
 from uuid import uuid4
 
-from pydantic import BaseModel
+from pydantic import BaseModel, ValidationError
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside_text
-from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
-from orderwright.infrastructure.gateways.connection import is_body_too_large
+from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
-from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, T
-from orderwright.infrastructure.gateways.stripe.response_classification import parse
+from orderwright.infrastructure.gateways.response_classification import is_json, retry_after_s
+from orderwright.infrastructure.gateways.stripe.metadata import Installation
+from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Page, Problem, T
 from orderwright.infrastructure.gateways.stripe.secret_key import is_live
 
 M = TypeVar("M", bound=BaseModel)
@@ -31,6 +35,12 @@ PAGE_SIZE = 100
 
 Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
+
+_REQUEST_ID = re.compile(r"req_\w{1,50}")
+
+
+class KeyRefused(Transient):
+    """Raised when the secret key is invalid or lacks the required permission."""
 
 
 class Client:
@@ -59,7 +69,7 @@ class Client:
         """Send a POST request with an idempotency key."""
         key, fields = self.installation.scope(key, fields)
         body = urlencode(fields).encode()
-        return parse(self._pool.post(f"/v1/{path}", key=key, body=body), expected)
+        return _parse(self._pool.post(f"/v1/{path}", key=key, body=body), expected)
 
     def update(self, path: str, fields: Fields, expected: type[M]) -> M:
         """Send an update that is safe to repeat. Each attempt uses a new key, so Stripe does not replay an error."""
@@ -79,7 +89,7 @@ class Client:
     def _get(self, path: str, expected: type[M], fields: Fields | None) -> M | Problem:
         query = f"?{urlencode(fields)}" if fields else ""
         with _safe_to_retry():
-            return parse(self._pool.get(f"/v1/{path}{query}"), expected)
+            return _parse(self._pool.get(f"/v1/{path}{query}"), expected)
 
     def list(
         self,
@@ -121,15 +131,6 @@ class Client:
         self._pool.close()
 
 
-@contextmanager
-def _safe_to_retry() -> Iterator[None]:
-    """Convert `OutcomeUnknown` to `Transient` for calls that cannot move money."""
-    try:
-        yield
-    except OutcomeUnknown as error:
-        raise Transient(error.reason, retry_after_s=error.retry_after_s) from error
-
-
 def require_success(response: M | Problem) -> M:
     """Return the object, or raise `Poison` if Stripe returned an error."""
     if isinstance(response, Problem):
@@ -139,3 +140,75 @@ def require_success(response: M | Problem) -> M:
 
 def intent_path(object_id: str) -> str:
     return f"payment_intents/{quote(object_id, safe='')}"
+
+
+@contextmanager
+def _safe_to_retry() -> Iterator[None]:
+    """Convert `OutcomeUnknown` to `Transient` for calls that cannot move money."""
+    try:
+        yield
+    except OutcomeUnknown as error:
+        raise Transient(error.reason, retry_after_s=error.retry_after_s) from error
+
+
+def _parse(response: HttpResponse, expected: type[M]) -> M | Problem:
+    """Return the validated object (status 200), or Stripe's error object (400, 402, 404) for the caller to interpret.
+
+    Raises:
+        KeyRefused: Stripe rejected the secret key: 401 or 403.
+        Incident: The idempotency key was used for a different request, so an operator must investigate.
+        Transient: The worker can retry: Stripe sent `Stripe-Should-Retry: true` with its error object, or 429
+            `lock_timeout` because the requested object is locked.
+        RateLimited: Stripe executed and stored nothing: any other 429.
+        OutcomeUnknown: The request may still succeed or fail: an invalid body or any other status. This includes 409
+            (the original request is still running) and 500 (which Stripe repeats for the same idempotency key).
+    """
+    if response.status != 200:
+        return _classify_error(response)
+    if not is_json(response):
+        raise OutcomeUnknown(f"Stripe returned {_describe(response)} without JSON")
+    try:
+        return expected.model_validate_json(response.body)
+    except ValidationError as error:
+        first = error.errors(include_url=False, include_input=False, include_context=False)[0]
+        field_path = ".".join(map(str, first["loc"]))
+        raise OutcomeUnknown(
+            f"Stripe returned {_describe(response)} with an invalid body: {field_path} {first['type']}"
+        ) from None
+
+
+def _classify_error(response: HttpResponse) -> Problem:
+    problem, status = _parse_error(response), response.status
+    message = _describe(response) + (
+        f": {problem.reason}: {outside_text.quote(problem.message[:300])}" if problem else ""
+    )
+    if status in {401, 403}:
+        raise KeyRefused(message)
+    if status == 429:
+        kind = Transient if problem is not None and problem.code == "lock_timeout" else RateLimited
+        raise kind(message, retry_after_s=retry_after_s(response))
+    if problem is None or status not in {400, 402, 404}:
+        raise OutcomeUnknown(message, retry_after_s=retry_after_s(response), remembered=_is_replayed(response))
+    if problem.type == "idempotency_error":
+        raise Incident(message)
+    if response.headers.get("stripe-should-retry") == "true":
+        raise Transient(message)
+    return problem
+
+
+def _parse_error(response: HttpResponse) -> Problem | None:
+    try:
+        return ErrorResponse.model_validate_json(response.body).error if is_json(response) else None
+    except ValidationError:
+        return None
+
+
+def _describe(response: HttpResponse) -> str:
+    """Describe the response, including the request ID that Stripe support needs."""
+    request = _REQUEST_ID.fullmatch(response.headers.get("request-id", ""))
+    replayed = ", replayed from the first request," if _is_replayed(response) else ""
+    return f"status {response.status}{replayed}" + (f" ({request.group()})" if request else "")
+
+
+def _is_replayed(response: HttpResponse) -> bool:
+    return response.headers.get("idempotent-replayed") == "true"

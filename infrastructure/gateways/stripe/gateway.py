@@ -10,11 +10,10 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.stripe import call_history, payment_state, radar, settlement, webhook_events
 from orderwright.infrastructure.gateways.stripe.authorization import Authorizer
-from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.client import Client, KeyRefused
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
 from orderwright.infrastructure.gateways.stripe.payment_listing import StripePaymentListing
-from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 
 API = "https://api.stripe.com"
 _REQUIRED_READS = {

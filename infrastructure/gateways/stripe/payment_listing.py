@@ -14,9 +14,8 @@ from orderwright.domain.errors import CommandRefused, Misconfigured, Transient
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, KeyRefused, intent_path
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Refund
-from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 from orderwright.infrastructure.gateways.stripe.webhook_events import changed_payments
 
 T = TypeVar("T")

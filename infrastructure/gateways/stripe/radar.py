@@ -6,9 +6,8 @@ A restricted key may lack the permissions for both. Orders then continue, and `d
 import structlog
 
 from orderwright.domain.outside import FraudAlertState
-from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.client import Client, KeyRefused
 from orderwright.infrastructure.gateways.stripe.objects import FraudWarning, Intent, Page, Review
-from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 
 log = structlog.get_logger()
 

@@ -1,9 +1,8 @@
 """Find the PaymentIntent of a Checkout Session. In `subscription` mode, only the session's invoice refers to it."""
 
 from orderwright.domain.outside import INVOICE_NOT_READABLE, INVOICE_NOT_SUPPORTED, NOTHING_PAID, Refused
-from orderwright.infrastructure.gateways.stripe.client import Client
+from orderwright.infrastructure.gateways.stripe.client import Client, KeyRefused
 from orderwright.infrastructure.gateways.stripe.objects import InvoicePayment, Page, Session
-from orderwright.infrastructure.gateways.stripe.response_classification import KeyRefused
 
 
 def intent_of(client: Client, session: Session) -> str | Refused | None:

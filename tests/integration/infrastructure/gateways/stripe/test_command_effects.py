@@ -9,7 +9,7 @@ from orderwright.application.orders.order_status import describe_holds
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.infrastructure.gateways.stripe.object_ownership import Installation
+from orderwright.infrastructure.gateways.stripe.metadata import Installation
 from tests.kit.shop.stripe_order import AUTOMATIC, TOTAL, OneOrder, capture, refund
 
 
