@@ -1,9 +1,7 @@
 """Email plain-text alerts to staff. Alerts use the same SMTP server and From address as emails to customers."""
 
 from orderwright.domain.errors import Misconfigured, Transient
-from orderwright.infrastructure.gateways.mail.addresses import mailbox
-from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
-from orderwright.infrastructure.gateways.mail.message import compose
+from orderwright.infrastructure.gateways.mail.message import compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool

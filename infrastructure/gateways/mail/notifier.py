@@ -24,9 +24,7 @@ from orderwright.domain.order.prices import PricedItem
 from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, NotifyCustomer, Pending, Refused
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
-from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
-from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, compose
+from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool

@@ -17,6 +17,7 @@ from orderwright.domain.errors import Misconfigured
 Security = Literal["tls", "starttls", "none"]
 
 _INVALID_URL_MESSAGE = "the mail server URL must have the form smtps://user@host:465 or smtp://user@host:587"
+_SECURITY_BY_SCHEME: dict[str, Security] = {"smtps": "tls", "smtp": "starttls", "smtp+insecure": "none"}
 _PORTS: dict[Security, int] = {"tls": 465, "starttls": 587, "none": 25}
 
 
@@ -40,7 +41,7 @@ def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | N
     """Parse the URL or raise `Misconfigured`. Errors omit the URL, because it may contain a password."""
     parts, port = _split(url)
     host, user = parts.hostname or "", unquote(parts.username or "")
-    security = _security(parts.scheme, host)
+    security = "none" if parts.scheme == "smtp" and is_loopback(host) else _SECURITY_BY_SCHEME[parts.scheme]
     if user and security == "none" and not is_loopback(host):
         raise Misconfigured(
             "logging in to the mail server requires TLS: use an smtps:// URL. If the server requires no login, "
@@ -70,18 +71,7 @@ def _split(url: str) -> tuple[SplitResult, int | None]:
         raise Misconfigured(_INVALID_URL_MESSAGE) from None
     if parts.password is not None:
         raise Misconfigured("the mail server URL must not contain a password: set `mail_password` instead")
-    if not parts.hostname or parts.path.strip("/") or parts.query or parts.fragment:
+    has_extra_parts = parts.path.strip("/") or parts.query or parts.fragment
+    if parts.scheme not in _SECURITY_BY_SCHEME or not parts.hostname or has_extra_parts:
         raise Misconfigured(_INVALID_URL_MESSAGE)
     return parts, port
-
-
-def _security(scheme: str, host: str) -> Security:
-    match scheme:
-        case "smtps":
-            return "tls"
-        case "smtp":
-            return "none" if is_loopback(host) else "starttls"
-        case "smtp+insecure":
-            return "none"
-        case _:
-            raise Misconfigured(_INVALID_URL_MESSAGE)

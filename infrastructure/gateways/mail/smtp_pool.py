@@ -1,22 +1,106 @@
-"""A size-limited pool of reusable SMTP connections. A timeout limits the total time spent sending each email.
+"""A size-limited pool of reusable SMTP sessions. A timeout limits the total time spent sending each email.
 
 The pool never resends a failed email, because the job queue schedules all retries.
+
+A session connects, negotiates TLS, authenticates and sends emails. It uses the low-level commands of `smtplib`,
+because the high-level methods have these problems:
+
+- They cannot limit the total duration of an operation.
+- They skip certificate verification by default.
+- They reject non-ASCII passwords.
+- Their errors do not show whether the server may have accepted the email.
 """
 
+import re
+import smtplib
+import socket
+from base64 import b64encode
+from contextlib import closing, suppress
+from select import POLLIN, poll
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 
-from orderwright.domain.errors import Transient, Unavailable
+from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import Refused
+from orderwright.domain.outside_text import quote
+from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
 from orderwright.infrastructure.gateways.mail.message import Message
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
-from orderwright.infrastructure.gateways.mail.smtp_session import Session, open_session
 from orderwright.infrastructure.sockets.socket_deadline import Deadline, watchdog
 
 KEEP_IDLE_S = 15.0
 CHECK_TIMEOUT_S = 10.0
 MAX_EMAILS_PER_CONNECTION = 50
 """Connections are recycled after this many emails, because servers enforce limits of their own."""
+
+_LEADING_DOT = re.compile(rb"^\.", re.MULTILINE)
+Reply = tuple[int, bytes]
+
+RETRY_DELAY_S = 300.0
+_CLOSING = 421
+_TOO_MANY_CONNECTIONS = (432, b"4.3.2")  # Microsoft 365
+_CONNECTION_RETRY_DELAY_S = 10.0
+# Enhanced status codes are from RFC 3463 and RFC 7505.
+_BAD_ADDRESS = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
+_BAD_MAILBOX = re.compile(
+    rb"^5\.2\.[12]\b|(unknown|no such|invalid) (user|mailbox|recipient)|(user|mailbox|recipient) (unknown|not found)",
+    re.IGNORECASE,
+)
+_ABOUT_SENDER = re.compile(rb"\bsender\b", re.IGNORECASE)
+
+
+class Session:
+    """An open SMTP connection. Not thread-safe."""
+
+    def __init__(self, client: smtplib.SMTP, sock: socket.socket) -> None:
+        self._client = client
+        self._socket = sock
+        self._readable = poll()
+        self._readable.register(sock, POLLIN)
+        self.emails_sent = 0
+        self.used_at = monotonic()
+
+    @property
+    def is_reusable(self) -> bool:
+        """Whether nothing is waiting to be read. Unsolicited data means that the server is closing the connection."""
+        return not self._readable.poll(0)
+
+    def send(self, message: Message, limit: Deadline) -> Refused | None:
+        """Send a message and return None if it is accepted. A failure before the final dot means it was not sent."""
+        limit.watch(self._socket)
+        try:
+            refused = self._send_envelope_and_data(message)
+        except OSError as error:
+            raise Unavailable(f"the email was not sent: {_describe_error(error, limit)}") from error
+        return refused or self._end_data(message, limit)
+
+    def close(self) -> None:
+        """Send QUIT and close the connection without waiting for the reply."""
+        with closing(self._client), suppress(OSError):
+            self._socket.settimeout(0)
+            self._socket.send(b"QUIT\r\n")
+
+    def _send_envelope_and_data(self, message: Message) -> Refused | None:
+        if message.needs_utf8 and not self._client.has_extn("smtputf8"):
+            return Refused(code="address_not_supported")
+        raise_for_reply(self._client.mail(message.sender, ["SMTPUTF8"] if message.needs_utf8 else []))
+        refused = check_rejection(self._client.rcpt(message.recipient), message.recipient)
+        if refused is None:
+            raise_for_reply(self._client.docmd("DATA"))
+            self._socket.sendall(_LEADING_DOT.sub(b"..", message.data))
+        return refused
+
+    def _end_data(self, message: Message, limit: Deadline) -> Refused | None:
+        try:
+            self._socket.sendall(b".\r\n")
+            reply = self._client.getreply()
+        except OSError as error:
+            raise OutcomeUnknown(
+                f"the email may have been accepted: {_describe_error(error, limit)}", may_duplicate=True
+            ) from error
+        self.emails_sent += 1
+        self.used_at = monotonic()
+        return check_rejection(reply, message.recipient, after_data=True)
 
 
 class SmtpPool:
@@ -83,3 +167,122 @@ class SmtpPool:
                 self._idle.append(session)
                 return
         session.close()
+
+
+def open_session(server: MailServer, limit: Deadline) -> Session:
+    """Connect, then negotiate TLS and log in as configured."""
+    client = smtplib.SMTP(local_hostname=server.client)
+    try:
+        sock = _connect(client, server, limit)
+        if server.user:
+            raise_for_reply(_redact_password(_log_in(client, server), server))
+    except OSError as error:
+        client.close()
+        raise Unavailable(f"cannot connect to {server}: {_describe_error(error, limit)}") from error
+    except BaseException:
+        client.close()
+        raise
+    return Session(client, sock)
+
+
+def raise_for_reply(reply: Reply) -> None:
+    """Raise the corresponding error unless the reply is 2xx or 3xx.
+
+    421, or 432 4.3.2   The server is closing or limiting connections, so all workers back off (`RateLimited`).
+    other 4xx           The worker retries after several minutes, as greylisting requires (`Transient`).
+    5xx                 The worker retries after the usual delay (`Transient`).
+    invalid reply       The server may or may not have executed the command (`OutcomeUnknown`).
+    """
+    code, text = reply
+    if 200 <= code < 400:
+        return
+    message = f"the mail server replied {code} {quote(text.decode(errors='replace')[:200])}"
+    if code == _CLOSING:
+        raise RateLimited(message, retry_after_s=RETRY_DELAY_S)
+    if (code, text[:5]) == _TOO_MANY_CONNECTIONS:
+        raise RateLimited(message, retry_after_s=_CONNECTION_RETRY_DELAY_S)
+    if 400 <= code < 500:
+        raise Transient(message, retry_after_s=RETRY_DELAY_S)
+    if 500 <= code < 600:
+        raise Transient(message)
+    raise OutcomeUnknown("the mail server sent an invalid SMTP reply")
+
+
+def check_rejection(reply: Reply, recipient: str, *, after_data: bool = False) -> Refused | None:
+    """Return `Refused` for a bad recipient or None on acceptance, and raise for any other reply.
+
+    A reply to the message body (`after_data`) that reports a full or disabled mailbox may refer to the sender's
+    mailbox, so it does not count as a bad recipient. Errors are logged and stored, so the recipient's address is
+    redacted.
+
+    Only a 5xx reply about the recipient counts as a permanent rejection. Other 5xx replies lead to a retry, because
+    mail servers also use them for problems that the shop can fix, such as an exceeded quota or an unverified sender
+    address.
+    """
+    code, text = reply
+    text = re.sub(re.escape(recipient.encode()), b"(customer)", text, flags=re.IGNORECASE)
+    bad_recipient = _BAD_ADDRESS.match(text) or (not after_data and _BAD_MAILBOX.search(text))
+    if 500 <= code < 600 and bad_recipient and not _ABOUT_SENDER.search(text):
+        return Refused(code=f"smtp_{code}")
+    if after_data and not 200 <= code < 600:
+        raise OutcomeUnknown("the email may have been accepted: invalid SMTP reply", may_duplicate=True)
+    raise_for_reply((code, text))
+    return None
+
+
+def _connect(client: smtplib.SMTP, server: MailServer, limit: Deadline) -> socket.socket:
+    tls = server.tls if server.security == "tls" else None
+    sock = open_socket(Endpoint(host=server.host, port=server.port, tls=tls), limit)
+    _attach_socket(client, sock, limit)
+    raise_for_reply(client.getreply())
+    raise_for_reply(client.ehlo())
+    return _start_tls(client, sock, server, limit) if server.security == "starttls" else sock
+
+
+def _start_tls(client: smtplib.SMTP, plain: socket.socket, server: MailServer, limit: Deadline) -> socket.socket:
+    """Upgrade to TLS. Discard everything received in plain text, because an attacker could have injected it."""
+    if not client.has_extn("starttls"):
+        raise Transient(f"{server} does not support STARTTLS, which is required to send email")
+    raise_for_reply(client.docmd("STARTTLS"))
+    sock = server.tls.wrap_socket(plain, server_hostname=server.host, do_handshake_on_connect=False)
+    _attach_socket(client, sock, limit)
+    sock.do_handshake()
+    raise_for_reply(client.ehlo())
+    return sock
+
+
+def _attach_socket(client: smtplib.SMTP, sock: socket.socket, limit: Deadline) -> None:
+    client.sock = sock
+    client.file = None
+    limit.watch(sock)
+
+
+def _log_in(client: smtplib.SMTP, server: MailServer) -> Reply:
+    offered = client.esmtp_features.get("auth", "").upper().split()
+    if "PLAIN" in offered:
+        return client.docmd("AUTH", "PLAIN " + _base64(f"\0{server.user}\0{server.password}"))
+    if "LOGIN" in offered:
+        raise_for_reply(client.docmd("AUTH", "LOGIN"))
+        raise_for_reply(client.docmd(_base64(server.user)))
+        return client.docmd(_base64(server.password))
+    raise Transient(
+        f"{server} does not support AUTH PLAIN or LOGIN; it offers: {' '.join(offered) or 'none'}. "
+        "If it requires OAuth, use an SMTP relay (docs/how-to/email.md)"
+    )
+
+
+def _redact_password(reply: Reply, server: MailServer) -> Reply:
+    """Redact the password from a reply, because servers may echo it and replies are logged."""
+    code, text = reply
+    for secret in (f"\0{server.user}\0{server.password}", server.password):
+        for variant in (_base64(secret), secret):
+            text = text.replace(variant.encode(), b"(the password)")
+    return code, text
+
+
+def _base64(text: str) -> str:
+    return b64encode(text.encode()).decode()
+
+
+def _describe_error(error: OSError, limit: Deadline) -> str:
+    return "timed out waiting for a reply" if limit.expired else str(error)

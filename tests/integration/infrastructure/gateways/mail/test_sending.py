@@ -18,14 +18,11 @@ from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Un
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways.mail.addresses import Mailbox
-from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
-from orderwright.infrastructure.gateways.mail.message import compose
+from orderwright.infrastructure.gateways.mail.message import Mailbox, compose, parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier, smtp_notifier
 from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
-from orderwright.infrastructure.gateways.mail.smtp_session import open_session
+from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool, open_session
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from tests.kit.servers.certificates import Certificates
 from tests.kit.servers.echo import echo_servers

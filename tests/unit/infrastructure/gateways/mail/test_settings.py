@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.mail.addresses import sender
+from orderwright.infrastructure.gateways.mail.message import parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
 
@@ -65,13 +65,13 @@ def test_invalid_settings_are_rejected_without_leaking_the_password(url: str, pa
     ],
 )
 def test_sender_display_name_is_parsed(text: str, name: str) -> None:
-    assert (sender(text).name, str(sender(text).mailbox)) == (name, "orders@shop.example")
+    assert (parse_sender(text).name, str(parse_sender(text).mailbox)) == (name, "orders@shop.example")
 
 
 @pytest.mark.parametrize("text", ["", "Shop", "Shop <orders>", "a@b.example, c@d.example", "A\nB <a@b.example>"])
 def test_sender_must_be_a_single_valid_address(text: str) -> None:
     with pytest.raises(Misconfigured):
-        sender(text)
+        parse_sender(text)
 
 
 def test_invalid_template_is_rejected_at_startup(tmp_path: Path) -> None:

@@ -5,8 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender
-from orderwright.infrastructure.gateways.mail.message import compose
+from orderwright.infrastructure.gateways.mail.message import Mailbox, Sender, compose
 
 
 @pytest.mark.parametrize("recipient", ["ada", "zoë"])
