@@ -99,15 +99,20 @@ class Services:
 
     def payments(self) -> outside.PaymentGateway:
         """Build the payment gateway adapter."""
-        gateway: outside.PaymentGateway = self._adapter("payment_service", http.HttpPaymentGateway, {})
+        gateway: outside.PaymentGateway = self._adapter("payment", http.HttpPaymentGateway, {})
         return gateway
 
     def carrier(self) -> outside.Carrier:
         """Build the carrier adapter."""
         carrier: outside.Carrier = self._adapter(
-            "carrier_service", http.HttpCarrier, {"manual": offline_adapters.ManualLabelCarrier}
+            "carrier", http.HttpCarrier, {"manual": offline_adapters.ManualLabelCarrier}
         )
         return carrier
+
+    def notifier(self) -> outside.Notifier:
+        """Build the customer notification adapter."""
+        notifier: outside.Notifier = self._adapter("mail", http.HttpNotifier, {"none": offline_adapters.NoMail})
+        return notifier
 
     def risk(self) -> outside.RiskAssessor:
         """Build the risk assessment adapter."""
@@ -116,12 +121,12 @@ class Services:
             above=settings.risk_above, countries=settings.risk_countries, other_country=settings.risk_other_country
         )
         factories: dict[str, Callable[[], Any]] = {"none": offline_adapters.RiskRules, "rules": lambda: rules}
-        assessor: outside.RiskAssessor = self._adapter("risk_service", http.HttpRiskAssessor, factories)
+        assessor: outside.RiskAssessor = self._adapter("risk", http.HttpRiskAssessor, factories)
         return assessor
 
     def warehouse(self) -> outside.Warehouse:
         """Build the adapter for an external warehouse service."""
-        warehouse: outside.Warehouse = self._adapter("warehouse_service", http.HttpWarehouse, {})
+        warehouse: outside.Warehouse = self._adapter("warehouse", http.HttpWarehouse, {})
         return warehouse
 
     def own_warehouse(self, warehouse_id: str) -> outside.Warehouse:
@@ -139,40 +144,37 @@ class Services:
         return adapter
 
     def _adapter(
-        self, name: str, http_adapter: Callable[[ConnectionPool], Any], factories: dict[str, Callable[[], Any]]
+        self, service: str, http_adapter: Callable[[ConnectionPool], Any], factories: dict[str, Callable[[], Any]]
     ) -> Any:  # noqa: ANN401 - a port
-        """Build the adapter selected by the setting `name`."""
-        if provider := providers.selected(name.removesuffix("_service"), self._settings):
+        """Build the adapter that the setting `SERVICE_service` selects."""
+        if provider := providers.selected(service, self._settings):
             if provider.max_concurrency is not None:
-                self.cooperative_services.add(provider.service)
-                self.max_concurrency[provider.service] = provider.max_concurrency
+                self.cooperative_services.add(service)
+                self.max_concurrency[service] = provider.max_concurrency
             return provider.build(self._context)
-        value = str(getattr(self._settings, name))
+        value = str(getattr(self._settings, f"{service}_service"))
         if value in factories:
             return factories[value]()
         if "://" in value or not value:
-            return http_adapter(self._connection_pool(name, value or self._settings.gateway_url))
-        adapter = custom_adapter(name, value)
+            return http_adapter(self._connection_pool(service, value or self._settings.gateway_url))
+        adapter = custom_adapter(f"{service}_service", value)
         ceiling = getattr(adapter, "adaptive_concurrency", None)
         if type(ceiling) is int and ceiling > 0:
-            self.max_concurrency[name.removesuffix("_service")] = min(ceiling, MAX_CONNECTIONS)
+            self.max_concurrency[service] = min(ceiling, MAX_CONNECTIONS)
         return adapter
 
-    def notifier(self) -> outside.Notifier:
-        """Build the customer notification adapter."""
-        notifier: outside.Notifier = self._adapter("mail_service", http.HttpNotifier, {"none": offline_adapters.NoMail})
-        return notifier
-
-    def _connection_pool(self, name: str, url: str | None) -> ConnectionPool:
+    def _connection_pool(self, service: str, url: str | None) -> ConnectionPool:
         if not url:
-            raise Misconfigured(f"neither `gateway_url` nor `{name}` is set: set one of them to the service's URL")
+            raise Misconfigured(
+                f"neither `gateway_url` nor `{service}_service` is set: set one of them to the service's URL"
+            )
         headers = auth_headers(self._settings) or {}
-        if providers.forbids_simulator(name.removesuffix("_service"), self._settings):
+        if providers.forbids_simulator(service, self._settings):
             headers["orderwright-live"] = "true"  # a simulator that started after this process refuses such requests
         pool = ConnectionPool(url, threads=MAX_CONNECTIONS, deadline_s=self._settings.call_deadline_s, headers=headers)
         self._exit_stack.callback(pool.close)
-        self.cooperative_services.add(name.removesuffix("_service"))
-        self.max_concurrency[name.removesuffix("_service")] = HTTP_MAX_CONCURRENCY
+        self.cooperative_services.add(service)
+        self.max_concurrency[service] = HTTP_MAX_CONCURRENCY
         return pool
 
 

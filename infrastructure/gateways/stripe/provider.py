@@ -2,6 +2,7 @@
 
 import re
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -23,8 +24,6 @@ from orderwright.infrastructure.gateways.provider import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
 
@@ -46,7 +45,7 @@ def _build(context: AdapterContext) -> "StripeGateway":
     return gateway
 
 
-def _missing(settings: Settings) -> "Iterator[MissingSetting]":
+def _missing(settings: Settings) -> Iterator[MissingSetting]:
     if settings.stripe_secret_key is None:
         yield MissingSetting("stripe_secret_key", "the API key of your Stripe account, sk_... or rk_...")
 

@@ -28,7 +28,7 @@ from orderwright.domain.process import OrderView, Policy, extend
 from orderwright.domain.process.attention import order_problems
 from orderwright.domain.process.core.attention_item import ActionName
 from orderwright.domain.values import OrderLine, by_line
-from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
+from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor, catch_up

@@ -8,8 +8,7 @@ import pytest
 from orderwright.application.conformance import CHECKS, CheckResult, CheckRunner, run_checks
 from orderwright.domain.errors import RateLimited, Unavailable
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Request
-from orderwright.infrastructure.gateways.inprocess import InProcessServices
-from orderwright.infrastructure.gateways.inprocess.stateless_fakes import StatelessServices
+from orderwright.infrastructure.gateways.inprocess import InProcessServices, StatelessServices
 from orderwright.infrastructure.simulator import Behavior
 from tests.kit.faults.service_faults import unreachable
 

@@ -8,7 +8,7 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from tests.kit.servers.closed_port import CLOSED_ADDRESS
 
-STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess.stateless_fakes:StatelessServices"
+STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess:StatelessServices"
 THIS_MODULE = "tests.unit.entrypoints.cli.test_services"
 
 

@@ -1,12 +1,21 @@
-"""Fake external services, such as the payment gateway and carrier, that run in this process without a network."""
+"""Fake external services, such as the payment gateway and carrier, that need no network.
+
+`InProcessServices` simulates realistic behavior, including declined payments and failures. `StatelessServices` always
+succeeds, so that benchmarks measure only Orderwright's own overhead.
+
+A stateless fake derives the IDs in its response from the request's idempotency key. A retry therefore gets the same
+IDs, even if a different worker process sends it. `InProcessServices` works only within a single process.
+"""
 
 import time
 from collections.abc import Callable
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import orjson
 
+from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown
+from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways import http
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.router import GatewayRouter
@@ -15,6 +24,9 @@ from orderwright.infrastructure.simulator.router import Request
 from orderwright.infrastructure.simulator.settings import Behavior
 
 _CONNECTION_FAULTS = frozenset({"drop_before", "drop_after", "reset", "garbage", "drip", "huge"})
+
+_AUTHORIZATION_TTL = timedelta(days=7)
+_LABEL_COST = Money(amount=450, currency="EUR")
 
 
 class InProcessServices:
@@ -78,3 +90,55 @@ class InProcessTransport:
         if reply.retry_after_s is not None:
             headers["retry-after"] = str(reply.retry_after_s)
         return HttpResponse(status=reply.status, headers=headers, body=reply.body)
+
+
+class StatelessServices:
+    """Implements every external service port, and stores nothing."""
+
+    def gateways(self) -> GatewayRouter:
+        return GatewayRouter(risk=self, payments=self, carrier=self, mail=self, warehouse=self)
+
+    def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
+        return outside.RiskVerdict(decision="approve", score=0)
+
+    def authorize(self, request: outside.AuthorizePayment) -> outside.PaymentAuthorized:
+        expires_at = datetime.now(UTC) + _AUTHORIZATION_TTL
+        return outside.PaymentAuthorized(reference=f"auth_{request.key}", amount=request.amount, expires_at=expires_at)
+
+    def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured:
+        return outside.PaymentCaptured(reference=f"cap_{request.key}", amount=request.amount)
+
+    def void(self, request: outside.VoidPayment) -> outside.PaymentVoided:
+        return outside.PaymentVoided(reference=f"void_{request.key}")
+
+    def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded:
+        return outside.PaymentRefunded(reference=f"ref_{request.key}", amount=request.amount)
+
+    def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought:
+        return outside.LabelBought(tracking=f"trk_{request.key}", carrier="Swallow Express", cost=_LABEL_COST)
+
+    def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded:
+        return outside.LabelRefunded(tracking=request.tracking)
+
+    def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted:
+        return outside.ParcelAccepted(scan_id=f"scan_{request.key}", at=datetime.now(UTC))
+
+    def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
+        """Report every parcel as delivered."""
+        return outside.ParcelStatus(status="delivered", at=datetime.now(UTC))
+
+    def pick(self, request: outside.PickParcel) -> outside.PickAccepted:
+        return outside.PickAccepted(reference=f"pick_{request.key}")
+
+    def follow(self, request: outside.FollowPick) -> outside.PickStatus:
+        """Report every pick as shipped."""
+        return outside.PickStatus(status="shipped", at=datetime.now(UTC))
+
+    def stand_down(self, request: outside.StandDownPick) -> outside.PickStoodDown:
+        return outside.PickStoodDown(reference=request.reference)
+
+    def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified:
+        return outside.CustomerNotified(message_id=f"msg_{request.key}")
+
+    def inquire(self, request: outside.Request) -> None:
+        """Report the key as unknown. The caller then repeats the request and gets an equivalent response."""
