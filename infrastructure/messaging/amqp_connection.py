@@ -5,6 +5,10 @@ discard the connection, because confirmations for the failed batch may still arr
 
 With `amqps://`, the client always verifies the server's certificate and hostname. Each new connection reads the
 certificate files again, so a renewed certificate takes effect without a restart.
+
+A client tries the nodes of a cluster in random sequence, which spreads clients across the cluster. It tries recently
+failed nodes last. All connections in a process share the list of failed nodes. After one connection times out on a
+node, the other connections therefore avoid that node.
 """
 
 import select
@@ -18,14 +22,23 @@ from urllib.parse import urlsplit
 import amqp
 from kombu.transport import pyamqp
 
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_frame_sanitizer import original_size, tolerant_frames
-from orderwright.infrastructure.messaging.connection import SEND_PAUSES_S, BrokerConnection, BrokerTimeout, OnMessage
-from orderwright.infrastructure.messaging.node_selection import connection_order, record_failure
+from orderwright.infrastructure.messaging.connection import (
+    SEND_PAUSES_S,
+    BrokerConnection,
+    BrokerTimeout,
+    OnMessage,
+    Untyped,
+)
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import queue_arguments
-from orderwright.infrastructure.messaging.type_aliases import Untyped
+
+FAILURE_TTL_S = 15.0
+
+_failed_at: dict[str, float] = {}
 
 
 class Channel(pyamqp.Channel):
@@ -347,3 +360,14 @@ def explain_tls_error(error: ssl.SSLError, url: str) -> TlsHandshakeError:
     return TlsHandshakeError(
         f"{address}: TLS handshake failed ({error.reason}): check the TLS port and whether broker_cert is required"
     )
+
+
+def connection_order(nodes: Sequence[str]) -> list[str]:
+    """Return all nodes in connection order, with the most recently failed one last."""
+    cutoff = monotonic() - FAILURE_TTL_S
+    shuffled = default_rng.sample(nodes, len(nodes))
+    return sorted(shuffled, key=lambda node: failed if (failed := _failed_at.get(node, 0.0)) > cutoff else 0.0)
+
+
+def record_failure(node: str) -> None:
+    _failed_at[node] = monotonic()

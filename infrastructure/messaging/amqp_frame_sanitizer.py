@@ -10,7 +10,7 @@ properties.
 import amqp
 from amqp import method_framing
 
-from orderwright.infrastructure.messaging.type_aliases import Untyped
+from orderwright.infrastructure.messaging.connection import Untyped
 
 HEADER_FRAME, BODY_FRAME = 2, 3
 MAX_BODY_BYTES = 4_194_304

@@ -10,7 +10,7 @@ from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.consumer import KombuConsumer
 from orderwright.infrastructure.messaging.hardening import Check, json_only
 from orderwright.infrastructure.messaging.memory_connection import MemoryConnection
-from orderwright.infrastructure.messaging.pgmq_connection import PgmqConnection
+from orderwright.infrastructure.messaging.pgmq_transport import PgmqConnection
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
 from orderwright.infrastructure.messaging.settings import BrokerSettings, check_nodes
 from orderwright.infrastructure.messaging.signing import Keyring

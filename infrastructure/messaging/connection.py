@@ -1,21 +1,29 @@
-"""Base class for connections to a message broker through the kombu library.
+"""Base classes for connections to a message broker through the kombu library.
 
 Only one thread at a time may use a connection. Each type of broker has a subclass that sends and receives messages.
+
+The PostgreSQL and in-memory transports share `NonBlockingTransport` and `VirtualConnection`. When a consumer polls an
+empty queue, these classes return immediately. The kombu library's default is to sleep.
 """
 
+import socket
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from queue import Empty
 from time import sleep
-from typing import ClassVar
+from typing import Any, ClassVar, TypeAlias
 
 import kombu
 from kombu.message import Message
+from kombu.transport import virtual
 
 from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.type_aliases import Untyped
+
+Untyped: TypeAlias = Any
+"""An object from kombu, py-amqp or pgmq. These libraries lack useful type annotations."""
 
 SEND_PAUSES_S = (0.0, 0.1, 0.4)  # no jitter: a queue that is being created needs the full delay
 
@@ -232,3 +240,29 @@ class BrokerConnection(ABC):
     def interrupt(self) -> None:
         """Interrupt a call that is blocking another thread. The connection is unusable afterwards."""
         return
+
+
+class NonBlockingTransport(virtual.Transport):
+    """A transport that polls once. kombu would sleep uninterruptibly between polls; the consumer loop waits instead."""
+
+    def drain_events(self, connection: Untyped, timeout: float | None = None, **_: Untyped) -> None:
+        try:
+            self.cycle.get(self._deliver, timeout=timeout)  # type: ignore[union-attr]
+        except Empty:
+            raise socket.timeout from None  # noqa: UP041 - kombu's signal for "no messages"
+
+
+class VirtualConnection(BrokerConnection):
+    def drain(self) -> bool:
+        try:
+            self.transport.drain_events(self._raw, timeout=0)
+        except TimeoutError:
+            return False
+        return True
+
+    def collect(self) -> None:
+        """Release local resources. Otherwise kombu's exit handler would keep the channel alive."""
+        transport, self.transport = self.transport, None
+        if transport is not None:
+            transport.close_connection(self._raw)
+        self._client = None

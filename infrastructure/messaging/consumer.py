@@ -2,25 +2,204 @@
 
 This consumer replaces the kombu library's `ConsumerMixin`. That class drops messages that it cannot decode, and it
 cannot be stopped during a broker outage.
+
+A session receives messages on one broker connection, passes each message to the handler, and acknowledges it.
+
+If the broker has redelivered a message several times, that message may be causing consumers to crash. The consumer
+isolates such a message: it first finishes all messages in progress, and then handles the suspect message with nothing
+else running. Another crash then affects only the suspect message.
 """
 
 import logging
+import selectors
 import threading
 from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass
+from queue import SimpleQueue
 from time import monotonic
 
+from kombu.message import Message
+
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.ports.messaging import Inbound
-from orderwright.infrastructure.messaging.connection import BrokerConnection
-from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
+from orderwright.domain.errors import UndecodableMessage
+from orderwright.infrastructure.messaging.connection import BrokerConnection, Untyped
 from orderwright.infrastructure.messaging.hardening import Check
 from orderwright.infrastructure.messaging.settings import checked_queues
 from orderwright.infrastructure.sockets.self_pipe import Waker
 
 log = logging.getLogger(__name__)
 
+HEARTBEAT_INTERVAL_S = 1.0
+SUSPECT_AFTER = 3
+
 GRACE_PERIOD_S = 1.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Handlers:
+    """Callbacks that validate, process and reject messages."""
+
+    on_message: Callable[[Inbound], None]
+    on_unreadable: Callable[[Inbound, str], None]
+    check: Check
+
+
+class Session:
+    """Consumer state for one connection. All methods except `_settle_later` run in the consumer thread.
+
+    A suspect is a message that was delivered more than `SUSPECT_AFTER` times. The session prefetches one message per
+    queue until it receives one that is not a suspect, so that a crash does not raise other messages' delivery counts.
+
+    Delivery tags are valid only on their own connection, so acknowledgements made after the session ends are discarded.
+    """
+
+    def __init__(self, connection: BrokerConnection, waker: Waker, handlers: Handlers) -> None:
+        self.connection = connection
+        self.delivered = 0
+        self._waker = waker
+        self._handlers = handlers
+        self._settled: SimpleQueue[tuple[Message, bool]] = SimpleQueue()
+        self._selector = selectors.DefaultSelector()
+        self._next_beat = 0.0
+        self._queues: frozenset[str] = frozenset()
+        self._prefetch = 1
+        self._single_prefetch: set[str] = set()
+        self._healthy_queues: set[str] = set()
+        self._paused: AbstractSet[str] = frozenset()
+        self._in_flight = 0
+        self._isolating = False
+        self._deferred: list[Inbound] = []
+        self._suspects: list[Inbound] = []
+
+    def open(self, queues: Sequence[str], *, prefetch: int) -> None:
+        self.connection.open()
+        self._selector.register(self._waker.fileno(), selectors.EVENT_READ, self._waker.clear)
+        if (fileno := self.connection.fileno()) is not None:
+            self._selector.register(fileno, selectors.EVENT_READ, self.connection.on_readable)
+        self.connection.listen(self._waker.wake)
+        self._queues, self._single_prefetch, self._prefetch = frozenset(queues), set(queues), prefetch
+        self.connection.consume(queues, prefetch=1, on_message=self._receive)
+
+    def run_once(self, *, paused: AbstractSet[str] = frozenset()) -> None:
+        """Run one loop iteration: send acknowledgements and heartbeats, then dispatch a message or wait."""
+        self._settle()
+        self._apply_pauses(self._queues if self._suspects or self._suspect_in_flight() else paused)
+        self._raise_prefetch()
+        self._dispatch_waiting()
+        if monotonic() >= self._next_beat:
+            self._next_beat = monotonic() + HEARTBEAT_INTERVAL_S
+            self.connection.heartbeat()
+        if not self.connection.drain():
+            for key, _ in self._selector.select(HEARTBEAT_INTERVAL_S):
+                key.data()
+
+    def close(self) -> None:
+        try:
+            self._settle()
+            self.connection.close()
+        finally:
+            self._selector.close()
+
+    def collect(self) -> None:
+        self._selector.close()
+        self.connection.collect()
+
+    def _apply_pauses(self, paused: AbstractSet[str]) -> None:
+        if paused == self._paused:
+            return
+        before, self._paused = self._paused, paused
+        for queue in paused - before:
+            self.connection.pause(queue)
+        for queue in (before - paused) & self._queues:
+            self.connection.consume([queue], prefetch=1, on_message=self._receive)
+            self._single_prefetch.add(queue)
+            self._healthy_queues.discard(queue)
+
+    def _raise_prefetch(self) -> None:
+        """Use the full prefetch count for queues that have delivered a normal message."""
+        for queue in (self._healthy_queues & self._single_prefetch) - self._paused:
+            self.connection.raise_prefetch(queue, self._prefetch, self._receive)
+            self._single_prefetch.discard(queue)
+
+    def _suspect_in_flight(self) -> bool:
+        return self._isolating and self._in_flight > 0
+
+    def _dispatch_waiting(self) -> None:
+        """Dispatch a suspect if nothing is in flight, or the deferred messages if no suspect is in flight."""
+        if self._suspects and not self._in_flight:
+            self._isolating = True
+            self._dispatch(self._suspects.pop(default_rng.randrange(len(self._suspects))))
+        elif self._deferred and not self._suspect_in_flight():
+            deferred, self._deferred = self._deferred, []
+            for inbound in deferred:
+                self._dispatch(inbound)
+
+    def _settle(self) -> None:
+        outcomes: dict[int, tuple[Message, bool]] = {}
+        while not self._settled.empty():
+            message, requeue = self._settled.get_nowait()
+            if not message.acknowledged:
+                self._in_flight -= id(message) not in outcomes
+                outcomes.setdefault(id(message), (message, requeue))  # the first ack or requeue wins
+        if done := [message for message, requeue in outcomes.values() if not requeue]:
+            self.connection.acknowledge(done)
+        for message, requeue in outcomes.values():
+            if requeue:
+                message.requeue()
+
+    def _settle_later(self, message: Message, *, requeue: bool) -> None:
+        self._settled.put((message, requeue))
+        self._waker.wake()
+
+    def _receive(self, queue: str, message: Message) -> None:
+        self.delivered += 1
+        inbound = self._inbound(queue, message)
+        if inbound.deliveries > SUSPECT_AFTER:
+            self._suspects.append(inbound)
+        elif self._suspect_in_flight():
+            self._deferred.append(inbound)
+        else:
+            self._isolating = False
+            self._healthy_queues.add(queue)
+            self._dispatch(inbound)
+
+    def _dispatch(self, inbound: Inbound) -> None:
+        self._in_flight += 1
+        reason = self._handlers.check(inbound) or self._call_handler(inbound)
+        if reason is not None:
+            log.warning("rejected a message of %d bytes from %s: %s", len(inbound.body), inbound.queue, reason)
+            self._handlers.on_unreadable(inbound, reason)
+
+    def _call_handler(self, inbound: Inbound) -> str | None:
+        try:
+            self._handlers.on_message(inbound)
+        except UndecodableMessage as error:
+            return error.reason
+        except Exception as error:
+            log.exception("the handler of %s failed", inbound.queue)
+            return f"the message handler failed: {type(error).__name__}"
+        return None
+
+    def _inbound(self, queue: str, message: Message) -> Inbound:
+        properties = message.properties
+        return Inbound(
+            queue=queue,
+            body=_bytes(message.body),
+            size=self.connection.size(message),
+            content_type=_text(message.content_type),
+            content_encoding=_text(message.content_encoding),
+            headers=message.headers,
+            message_id=_text(properties.get("message_id")),
+            reply_to=_text(properties.get("reply_to")),
+            correlation_id=_text(properties.get("correlation_id")),
+            deliveries=self.connection.deliveries(message),
+            ack=lambda: self._settle_later(message, requeue=False),
+            release=lambda: self._settle_later(message, requeue=True),
+        )
 
 
 class KombuConsumer:
@@ -111,3 +290,12 @@ class KombuConsumer:
             self.last_loop_at = monotonic()
             session.run_once(paused=self._paused)
         session.close()
+
+
+def _bytes(body: Untyped) -> bytes:
+    return body.encode(errors="replace") if isinstance(body, str) else bytes(body or b"")
+
+
+def _text(value: object) -> str | None:
+    """Sanitize an untrusted message property, which may have any type and size."""
+    return value[:255] if isinstance(value, str) else None

@@ -14,8 +14,7 @@ from typing import ClassVar
 from kombu.transport import memory
 
 from orderwright.application.ports.messaging import Outbound
-from orderwright.infrastructure.messaging.nonblocking_transport import NonBlockingTransport, VirtualConnection
-from orderwright.infrastructure.messaging.type_aliases import Untyped
+from orderwright.infrastructure.messaging.connection import NonBlockingTransport, Untyped, VirtualConnection
 
 
 class QueueRegistry:

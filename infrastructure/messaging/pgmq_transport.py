@@ -1,9 +1,10 @@
-"""Send and receive messages through PGMQ, a message queue stored in PostgreSQL.
+"""Send and receive messages through PGMQ, a message queue in PostgreSQL tables that needs no separate broker.
 
 This module adapts the kombu library's PGMQ transport so that a malformed message cannot crash a consumer. It also
 reduces database load: it uses one connection, batches its writes, and reads only the queues that have new messages.
 """
 
+import re
 from base64 import b64decode
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -14,18 +15,18 @@ from time import monotonic
 
 import kombu.transport.pgmq as kombu_pgmq
 import orjson
+import psycopg
 from kombu.message import Message
 from kombu.transport import virtual
 from pgmq import PGMQueue
 from psycopg.sql import SQL, Identifier, Literal
 from psycopg.types.json import Jsonb
 
-from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX
-from orderwright.domain.errors import Misconfigured
+from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
+from orderwright.domain.errors import BrokerUnavailable, Misconfigured
+from orderwright.infrastructure.messaging.connection import NonBlockingTransport, Untyped, VirtualConnection
 from orderwright.infrastructure.messaging.hardening import MALFORMED
-from orderwright.infrastructure.messaging.nonblocking_transport import NonBlockingTransport
 from orderwright.infrastructure.messaging.pgmq_database import SingleConnectionPool
-from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
 # `pgmq.read` selects the oldest messages but returns them in unspecified order.
@@ -50,6 +51,9 @@ WHERE starts_with(queue_name, %s) AND created_at < clock_timestamp() - make_inte
 DROP_IF_UNLOCKED = """SELECT pgmq.drop_queue(%(queue)s::text)
 WHERE pg_try_advisory_xact_lock(%(reader)s, hashtext(%(queue)s))"""
 
+VALID_QUEUE_NAME = r"[A-Za-z0-9_]{1,47}"
+"""PGMQ raises an error for any other queue name."""
+
 
 def notify_channel(queue: str) -> str:
     """Return the channel name that PGMQ's trigger uses, so third-party producers also wake consumers."""
@@ -69,25 +73,6 @@ def parse_envelope(text: str, *, limit: int) -> dict[str, Untyped]:
     except (ValueError, KeyError, TypeError, AttributeError):  # orjson: ValueError for deep nesting and huge numbers
         return _malformed(text)
     return {**envelope, "body": body, "properties": {**envelope["properties"], "body_encoding": None}}
-
-
-def _decoded(body: object, encoding: object) -> bytes:
-    if not isinstance(body, str):
-        raise TypeError("no body")
-    if encoding == "base64":
-        return b64decode(body, validate=True)
-    if encoding in {None, "utf-8"}:
-        return body.encode()
-    raise ValueError("unknown encoding")
-
-
-def _malformed(text: str) -> dict[str, Untyped]:
-    return {
-        "body": text.encode(errors="replace"),
-        "content-type": MALFORMED,
-        "headers": {},
-        "properties": {"body_encoding": None},
-    }
 
 
 class Channel(kombu_pgmq.Channel):
@@ -221,13 +206,6 @@ class Channel(kombu_pgmq.Channel):
                     connection.execute(NOTIFY, [notify_channel(queue)])
 
 
-def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
-    groups: dict[str, list[Message]] = defaultdict(list)
-    for message in messages:
-        groups[message.delivery_info["pgmq_queue"]].append(message)
-    return groups
-
-
 class Transport(NonBlockingTransport, kombu_pgmq.Transport):
     """A transport that reads only `ready_queues`, which notifications and a periodic poll keep up to date."""
 
@@ -289,3 +267,106 @@ class Transport(NonBlockingTransport, kombu_pgmq.Transport):
         self._pgmq_client = None
         super().close_connection(connection)
         self.link.close()
+
+
+class PgmqConnection(VirtualConnection):
+    transport_class = Transport
+    _next_extension = 0.0
+
+    @property
+    def url(self) -> str:
+        return "pgmq://"  # the transport reads the full DSN from the settings
+
+    def options(self) -> dict[str, Untyped]:
+        return {
+            "settings": self.settings,
+            "consuming": self.consuming,
+            "visibility_timeout": self.settings.visibility_timeout_s,
+        }
+
+    def declare_one(self, queue: str) -> None:
+        try:
+            super().declare_one(queue)
+        except (psycopg.errors.InvalidSchemaName, psycopg.errors.UndefinedFunction):
+            raise BrokerUnavailable("PGMQ is not installed in this database: run `orderwright migrate`") from None
+
+    def depth(self, queue: str) -> int | None:
+        if re.fullmatch(VALID_QUEUE_NAME, queue) is None:
+            return None
+        try:
+            return int(self.channel._size(queue))  # noqa: SLF001 - kombu's name for it
+        except (psycopg.errors.UndefinedTable, psycopg.errors.InvalidSchemaName):
+            return None
+
+    def drop_one(self, queue: str) -> None:
+        self.channel.drop(queue)
+
+    def drop_abandoned_queues(self) -> int:
+        return int(self.channel.drop_abandoned_queues(self.settings.replies_expire_s))
+
+    def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+        for message in messages:
+            self.put(message)
+        try:
+            self.channel.flush()
+        except psycopg.errors.UndefinedTable:  # one queue is missing, but the whole batch was rolled back
+            return messages
+        return []
+
+    def acknowledge(self, messages: Sequence[Message]) -> None:
+        self.channel.acknowledge(messages)
+
+    def deliveries(self, message: Message) -> int:
+        return int(message.delivery_info["read_ct"])
+
+    def heartbeat(self) -> None:
+        """Extend the visibility timeout of unacknowledged messages well before it expires."""
+        if self.consuming and monotonic() >= self._next_extension:
+            self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
+            self.channel.extend_visibility()
+
+    def fileno(self) -> int:
+        return int(self.transport.link.fileno())
+
+    def on_readable(self) -> None:
+        self.transport.link.collect_notifies(from_socket=True)
+
+    def close(self) -> None:
+        try:
+            if self.consuming and self.channel is not None:
+                self.channel.requeue_all()
+        except psycopg.Error:  # the messages are redelivered after the visibility timeout
+            pass
+        finally:
+            self.collect()
+
+    def interrupt(self) -> None:
+        transport = self.transport
+        if transport is not None:
+            transport.link.interrupt()
+
+
+def _decoded(body: object, encoding: object) -> bytes:
+    if not isinstance(body, str):
+        raise TypeError("no body")
+    if encoding == "base64":
+        return b64decode(body, validate=True)
+    if encoding in {None, "utf-8"}:
+        return body.encode()
+    raise ValueError("unknown encoding")
+
+
+def _malformed(text: str) -> dict[str, Untyped]:
+    return {
+        "body": text.encode(errors="replace"),
+        "content-type": MALFORMED,
+        "headers": {},
+        "properties": {"body_encoding": None},
+    }
+
+
+def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
+    groups: dict[str, list[Message]] = defaultdict(list)
+    for message in messages:
+        groups[message.delivery_info["pgmq_queue"]].append(message)
+    return groups

@@ -22,8 +22,8 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging import topology
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection, host_and_port
+from orderwright.infrastructure.messaging.connection import Untyped
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.type_aliases import Untyped
 
 PROBE_S = 10.0
 PROBE_EXPIRES_MS = 60_000

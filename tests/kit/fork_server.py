@@ -48,7 +48,7 @@ PRELOADED = (
     "orderwright.entrypoints.bootstrap.processes",
     "orderwright.entrypoints.cli.registry",
     "orderwright.infrastructure.messaging.amqp_connection",
-    "orderwright.infrastructure.messaging.pgmq_connection",
+    "orderwright.infrastructure.messaging.pgmq_transport",
     "orderwright.infrastructure.postgres.projections.rebuild",
     "orderwright.infrastructure.simulator.server",
     "orderwright.workers.intake.consumer",

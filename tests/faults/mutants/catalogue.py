@@ -101,7 +101,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M10", "undecodable messages are acknowledged and dropped", "unreadable", "K21 K22"),
         Edit(
-            "infrastructure/messaging/consumer_session.py",
+            "infrastructure/messaging/consumer.py",
             "            self._handlers.on_unreadable(inbound, reason)",
             "            inbound.settle()",
         ),

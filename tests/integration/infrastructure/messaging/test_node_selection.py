@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
-from orderwright.infrastructure.messaging import node_selection
+from orderwright.infrastructure.messaging import amqp_connection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 
@@ -17,7 +17,7 @@ ONE, TWO, THREE = "amqp://one.example", "amqp://two.example", "amqp://three.exam
 
 @pytest.fixture(autouse=True)
 def _reset_failures(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(node_selection, "_failed_at", {})
+    monkeypatch.setattr(amqp_connection, "_failed_at", {})
 
 
 @pytest.fixture
@@ -28,13 +28,13 @@ def unresponsive_node() -> Iterator[str]:
 
 
 def test_any_node_can_be_tried_first() -> None:
-    assert {node_selection.connection_order([ONE, TWO, THREE])[0] for _ in range(200)} == {ONE, TWO, THREE}
+    assert {amqp_connection.connection_order([ONE, TWO, THREE])[0] for _ in range(200)} == {ONE, TWO, THREE}
 
 
 def test_a_node_that_has_just_failed_is_tried_last() -> None:
-    node_selection.record_failure(ONE)
-    node_selection.record_failure(TWO)
-    assert all(node_selection.connection_order([ONE, TWO, THREE]) == [THREE, ONE, TWO] for _ in range(50))
+    amqp_connection.record_failure(ONE)
+    amqp_connection.record_failure(TWO)
+    assert all(amqp_connection.connection_order([ONE, TWO, THREE]) == [THREE, ONE, TWO] for _ in range(50))
 
 
 def test_a_url_may_name_several_nodes() -> None:

@@ -17,7 +17,7 @@ from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outb
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.broker import Broker, connect
-from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
+from orderwright.infrastructure.messaging.consumer import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import pgmq_install
