@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.messaging.broker import Broker
 
 STEP_QUEUES = [queue_of(step) for step in Step]
+_ALL_QUEUES = (*QUEUES, DEAD_QUEUE)
 MIN_PASSWORD_LENGTH = 16
 
 
@@ -42,16 +43,15 @@ class BrokerAdmin:
             time.sleep(backoff.next_delay())
 
     def _make_queues(self) -> list[tuple[str, bool]]:
-        names = [*QUEUES, DEAD_QUEUE]
         with self._broker().publisher() as publisher:
-            missing = {queue for queue in names if publisher.depth(queue) is None}
-            publisher.declare(names)
-        return [(queue, queue in missing) for queue in names]
+            missing = {queue for queue in _ALL_QUEUES if publisher.depth(queue) is None}
+            publisher.declare(_ALL_QUEUES)
+        return [(queue, queue in missing) for queue in _ALL_QUEUES]
 
     def depths(self) -> dict[str, int | None]:
         """Return the number of messages per queue, or None for a missing queue."""
         with self._broker().publisher() as publisher:
-            return {queue: publisher.depth(queue) for queue in (*QUEUES, DEAD_QUEUE)}
+            return {queue: publisher.depth(queue) for queue in _ALL_QUEUES}
 
     def unencrypted_hosts(self) -> tuple[str, ...]:
         return self._broker().settings.unencrypted_hosts
@@ -65,12 +65,11 @@ class BrokerAdmin:
         from orderwright.infrastructure.messaging.rabbitmq_health import inspect_amqp
 
         broker = self._broker()
-        names = [*QUEUES, DEAD_QUEUE]
         if broker.settings.kind == "amqp":
-            yield from inspect_amqp(broker.settings, names)
+            yield from inspect_amqp(broker.settings, _ALL_QUEUES)
             return
         with broker.publisher() as publisher:
-            for queue in names:
+            for queue in _ALL_QUEUES:
                 waiting = publisher.depth(queue)
                 if waiting is None:
                     yield Finding.fail(queue, "there is no such queue", fix="orderwright broker setup")

@@ -34,7 +34,7 @@ from orderwright.infrastructure.messaging.connection import (
     Untyped,
 )
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.topology import queue_arguments
+from orderwright.infrastructure.messaging.topology import Arguments, queue_arguments
 
 FAILURE_TTL_S = 15.0
 
@@ -77,7 +77,7 @@ class Confirms:
         self._unconfirmed: dict[int, Outbound] = {}
         self._rejected: list[Outbound] = []
         self.unroutable: set[str] = set()
-        channel.events["basic_ack"].add(self._on_ack)
+        channel.events["basic_ack"].add(self._pop_confirmed)
         channel.events["basic_nack"].add(self._on_nack)
         channel.events["basic_return"].add(self._on_return)
         channel.confirm_select()
@@ -99,9 +99,6 @@ class Confirms:
     def _pop_confirmed(self, tag: int, multiple: bool) -> list[Outbound]:  # noqa: FBT001 - py-amqp passes it so
         tags = [old for old in self._unconfirmed if old <= tag] if multiple else [tag]
         return [self._unconfirmed.pop(old) for old in tags if old in self._unconfirmed]
-
-    def _on_ack(self, tag: int, multiple: bool) -> None:  # noqa: FBT001
-        self._pop_confirmed(tag, multiple)
 
     def _on_nack(self, tag: int, multiple: bool) -> None:  # noqa: FBT001
         self._rejected += self._pop_confirmed(tag, multiple)
@@ -169,17 +166,18 @@ class AmqpConnection(BrokerConnection):
         Most RabbitMQ users may not declare queues, and an existing queue must keep the arguments that an operator set.
         """
         if self.depth(queue) is None:
-            channel = self.new_channel()  # an error closes the channel
             try:
-                channel.queue_declare(
-                    queue=queue, durable=True, auto_delete=False, arguments=queue_arguments(self.settings, queue)
-                )
+                self.declare_with(queue, queue_arguments(self.settings, queue))
             except amqp.exceptions.AccessRefused:
                 raise BrokerUnavailable(
                     f"queue {queue} is missing and this user may not create it: run `orderwright broker setup` as a "
                     "user with configure permission"
                 ) from None
-            channel.close()
+
+    def declare_with(self, queue: str, arguments: Arguments) -> None:
+        channel = self.new_channel()  # an error closes the channel
+        channel.queue_declare(queue=queue, durable=True, auto_delete=False, arguments=arguments)
+        channel.close()
 
     @property
     def server_properties(self) -> dict[str, Untyped]:

@@ -93,21 +93,17 @@ class KombuPublisher:
     def _attempt(self, operation: Callable[[BrokerConnection], T]) -> T:
         was_open = False
         try:
-            connection = self._connected()
+            if self._connection is None:
+                self._connection = self._new_connection()
+                self._connection.open()
             was_open = True
-            return operation(connection)
+            return operation(self._connection)
         except (Misconfigured, Poison, BrokerUnavailable):
             raise
         except Exception as error:
             self._discard()
             timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))
             raise ConnectionLost(f"{type(error).__name__}: {error}", retryable=was_open and not timed_out) from error
-
-    def _connected(self) -> BrokerConnection:
-        if self._connection is None:
-            self._connection = self._new_connection()
-            self._connection.open()
-        return self._connection
 
     def _discard(self) -> None:
         connection, self._connection = self._connection, None

@@ -85,7 +85,9 @@ def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
     if depth is None:
         return Finding.fail(queue, "there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
-    for arguments in topology.valid_argument_sets(connection.settings, queue):
+    full = topology.queue_arguments(connection.settings, queue)
+    minimal = topology.queue_type_arguments(connection.settings)  # the generated definitions leave the rest to policies
+    for arguments in (full, minimal):
         try:
             _declare_ignoring_group_size(connection, queue, arguments)
         except amqp.exceptions.PreconditionFailed as error:
@@ -110,19 +112,13 @@ def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> Findi
 
 def _declare_ignoring_group_size(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
     try:
-        _declare(connection, queue, arguments)
+        connection.declare_with(queue, arguments)
     except amqp.exceptions.PreconditionFailed as error:
         match = ARGUMENT_MISMATCH.search(str(error))
         if match is None or match[1] != topology.GROUP_SIZE:
             raise
         size = re.search(r"\d+", match[3])
-        _declare(connection, queue, topology.with_group_size(arguments, int(size[0]) if size else None))
-
-
-def _declare(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
-    channel = connection.new_channel()  # an error closes the channel
-    channel.queue_declare(queue=queue, durable=True, auto_delete=False, arguments=arguments)
-    channel.close()
+        connection.declare_with(queue, topology.with_group_size(arguments, int(size[0]) if size else None))
 
 
 def _check_dead_lettering(connection: AmqpConnection) -> Finding:
@@ -132,16 +128,12 @@ def _check_dead_lettering(connection: AmqpConnection) -> Finding:
     queues = (probe, settings.dead_queue)
     try:
         for queue in queues:
-            _declare(connection, queue, topology.queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
+            connection.declare_with(queue, topology.queue_arguments(settings, queue) | {"x-expires": PROBE_EXPIRES_MS})
         arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
     except amqp.exceptions.AccessRefused:
         why = "skipped: the RabbitMQ user may not create queues"
-        return Finding(
-            check="dead letters",
-            state="ok",
-            why=why,
-            fix="repeat the check as the RabbitMQ user that runs `orderwright broker setup`",
-        )
+        fix = "repeat the check as the RabbitMQ user that runs `orderwright broker setup`"
+        return Finding(check="dead letters", state="ok", why=why, fix=fix)
     finally:
         with suppress(amqp.exceptions.AMQPError):
             for queue in queues:

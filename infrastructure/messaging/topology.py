@@ -45,11 +45,6 @@ def queue_type_arguments(settings: BrokerSettings) -> Arguments:
     return {"x-queue-type": "quorum", GROUP_SIZE: settings.group_size}
 
 
-def valid_argument_sets(settings: BrokerSettings, queue: str) -> Sequence[Arguments]:
-    """Return the valid argument sets: the full one, and the minimal one used by definitions with policies."""
-    return queue_arguments(settings, queue), queue_type_arguments(settings)
-
-
 def with_group_size(arguments: Arguments, size: int | None) -> Arguments:
     """Replace the group size to match another cluster size, or omit it (None) as earlier releases did."""
     others = {name: value for name, value in arguments.items() if name != GROUP_SIZE}
