@@ -1,4 +1,4 @@
-"""Request and response types that the fake external services use internally."""
+"""Types that the fake external services use internally: a call, the context and result of its handler, and the reply."""
 
 import json
 from collections.abc import Callable
@@ -6,9 +6,56 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 
+from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_bodies import Body
-from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
-from orderwright.infrastructure.simulator.settings import Fault, Operation
+from orderwright.infrastructure.simulator.settings import Behavior, Fault, Operation, random_fraction
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RequestContext:
+    """The context of one call: the ledger in its open transaction, the time and the idempotency key."""
+
+    ledger: Ledger
+    behavior: Behavior
+    seed: int
+    now_ms: int
+    key: str
+    generation: int = 0
+
+    def chance(self, probability: float, *subject: object) -> bool:
+        return probability > 0 and random_fraction(self.seed, *subject) < probability
+
+    def draw(self, *subject: object) -> float:
+        return random_fraction(self.seed, *subject)
+
+    def record(self, statement: str, **values: object) -> None:
+        """Run a ledger statement with this call's idempotency key (`key`) and time (`at`)."""
+        self.ledger.run(statement, key=self.key, at=self.now_ms, **values)
+
+    def reference(self, prefix: str) -> str:
+        """Return an ID that is unique per key and generation, and deterministic for a seed."""
+        text = f"{self.seed}\0{prefix}\0{self.key}\0{self.generation}"
+        return f"{prefix}_{blake2b(text.encode(), digest_size=10).hexdigest()}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OperationResult:
+    """The business result of an operation. A retry with the same idempotency key returns it again."""
+
+    status: int
+    body: dict[str, object]
+
+
+def success(result: str, **fields: object) -> OperationResult:
+    return OperationResult(status=200, body={"result": result, **fields})
+
+
+def rejection(code: str) -> OperationResult:
+    return OperationResult(status=402, body={"result": "refused", "code": code})
+
+
+def failure(status: int, error: str, message: str) -> OperationResult:
+    return OperationResult(status=status, body={"error": error, "message": message})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

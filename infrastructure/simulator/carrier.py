@@ -9,15 +9,9 @@ from functools import cache
 from hashlib import shake_128
 from html import escape
 
+from orderwright.infrastructure.simulator.call_types import OperationResult, RequestContext, failure, rejection, success
+from orderwright.infrastructure.simulator.ledger import iso_timestamp
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund, Recipient
-from orderwright.infrastructure.simulator.request_context import (
-    OperationResult,
-    RequestContext,
-    failure,
-    iso_timestamp,
-    rejection,
-    success,
-)
 
 CARRIER = "Swallow Express"
 _WIDTH = 352  # of a line of text, in hundredths of an inch

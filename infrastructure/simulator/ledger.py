@@ -11,6 +11,7 @@ import sqlite3
 import weakref
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from functools import cache
 from importlib.resources import files
 from pathlib import Path
@@ -67,6 +68,11 @@ class Ledger:
         self._db.close()
         if self._lock:
             self._lock.close()
+
+
+def iso_timestamp(at_ms: int) -> str:
+    """Format a time of the ledger, which stores Unix milliseconds."""
+    return datetime.fromtimestamp(at_ms / 1000, UTC).isoformat(timespec="milliseconds")
 
 
 def _lock(path: Path) -> IO[str]:

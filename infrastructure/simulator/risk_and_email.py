@@ -2,8 +2,8 @@
 
 import json
 
+from orderwright.infrastructure.simulator.call_types import OperationResult, RequestContext, rejection, success
 from orderwright.infrastructure.simulator.request_bodies import Assessment, Message
-from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, rejection, success
 
 
 def assess(context: RequestContext, body: Assessment) -> OperationResult:

@@ -12,18 +12,19 @@ from urllib.parse import parse_qsl, unquote
 
 from pydantic import BaseModel, ValidationError
 
-from orderwright.infrastructure.simulator import (
-    carrier,
-    payments,
-    request_bodies,
-    risk_and_email,
-    transaction_list,
-    warehouse,
-)
+from orderwright.infrastructure.simulator import carrier, payments, request_bodies, risk_and_email, warehouse
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.call_types import Call, Mutation, Query, Reply, StatusLookup, error_reply
+from orderwright.infrastructure.simulator.call_types import (
+    Call,
+    Mutation,
+    OperationResult,
+    Query,
+    Reply,
+    RequestContext,
+    StatusLookup,
+    error_reply,
+)
 from orderwright.infrastructure.simulator.ledger import Ledger
-from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
 from orderwright.infrastructure.simulator.settings import Behavior, Operation
 
 M = TypeVar("M", bound=BaseModel)
@@ -94,14 +95,14 @@ class Router:
         handler = {**handlers, "/healthz": _health}.get(request.path)
         if handler is not None:
             return handler(request)
-        if request.path.startswith(transaction_list.PATH_PREFIX):
+        if request.path.startswith(payments.TRANSACTIONS_PATH):
             return self._movements(request)
         return _parse_read(request)
 
     def _movements(self, request: Request) -> Reply:
-        cursor = unquote(request.path.removeprefix(transaction_list.PATH_PREFIX))
+        cursor = unquote(request.path.removeprefix(payments.TRANSACTIONS_PATH))
         try:
-            page = transaction_list.page(self._ledger, cursor, dict(parse_qsl(request.query)).get("since"))
+            page = payments.list_transactions(self._ledger, cursor, dict(parse_qsl(request.query)).get("since"))
         except ValueError:
             return error_reply(400, "invalid_request", "`since` must be a time such as 2026-11-23T10:00:00Z")
         if request.method != "GET":

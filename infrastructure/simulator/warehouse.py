@@ -10,15 +10,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from orderwright.infrastructure.simulator import carrier
+from orderwright.infrastructure.simulator.call_types import OperationResult, RequestContext, failure, rejection, success
+from orderwright.infrastructure.simulator.ledger import iso_timestamp
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Pick, PickUnits, StandDown
-from orderwright.infrastructure.simulator.request_context import (
-    OperationResult,
-    RequestContext,
-    failure,
-    iso_timestamp,
-    rejection,
-    success,
-)
 
 
 class _PickRecord(NamedTuple):

@@ -14,8 +14,8 @@ from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unava
 from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.infrastructure.simulator import Behavior, carrier
+from orderwright.infrastructure.simulator.call_types import RequestContext
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, Recipient
-from orderwright.infrastructure.simulator.request_context import RequestContext
 from tests.faults.simulation.database import START
 from tests.faults.simulation.provider_records import ProviderRecords
 from tests.faults.simulation.scenario import Scenario

@@ -6,14 +6,15 @@ from typing import TYPE_CHECKING
 from orderwright.domain.outside import MUST_ACT
 from orderwright.infrastructure.simulator import carrier, payments, warehouse
 from orderwright.infrastructure.simulator import request_bodies as bodies
-from orderwright.infrastructure.simulator.call_types import Call, StatusLookup
-from orderwright.infrastructure.simulator.request_context import (
+from orderwright.infrastructure.simulator.call_types import (
+    Call,
     OperationResult,
     RequestContext,
-    iso_timestamp,
+    StatusLookup,
     rejection,
     success,
 )
+from orderwright.infrastructure.simulator.ledger import iso_timestamp
 from tests.faults.simulation.edit_model import surcharge_number
 from tests.kit.faults.service_faults import authorize_and_capture, with_behaviour
 

@@ -5,9 +5,8 @@ from typing import NoReturn
 
 from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.simulator import payments
-from orderwright.infrastructure.simulator.call_types import Call
+from orderwright.infrastructure.simulator.call_types import Call, OperationResult, RequestContext, success
 from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture
-from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
 
 
 def unreachable(call: Call) -> NoReturn:

@@ -17,7 +17,7 @@ from orderwright.domain.process import Policy
 from orderwright.domain.process.core.restore import Restore
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.lost_calls import LabelHistory, PaymentHistory, services_without_history
-from orderwright.infrastructure.simulator import transaction_list
+from orderwright.infrastructure.simulator.payments import list_transactions
 from orderwright.infrastructure.simulator.stripe.request_handler import RequestHandler
 from tests.kit.payments.storage import Bindings
 from tests.kit.servers.stripe import InProcessAccount
@@ -124,7 +124,7 @@ class Backups:
     def _statement(self):
         cursor = "start"
         while cursor:
-            page = transaction_list.page(self.world.services.simulator.ledger, cursor)
+            page = list_transactions(self.world.services.simulator.ledger, cursor)
             yield from (entry.to_domain() for entry in responses.MOVEMENTS.validate_json(orjson.dumps(page)).movements)
             cursor = page["next"]
 
