@@ -5,8 +5,6 @@ import json
 import sys
 from pathlib import Path
 
-from pydantic import ValidationError
-
 from orderwright.infrastructure.simulator.ledger import LedgerInUse
 from orderwright.infrastructure.simulator.server import SimulatorConfig, serve
 from orderwright.infrastructure.simulator.settings import Behavior
@@ -37,7 +35,7 @@ def main(arguments: list[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     try:
         behavior = _parse_behavior(options.config, options.latency_ms)
-    except (ValueError, ValidationError) as error:
+    except ValueError as error:
         parser.error(f"--config: {error}")
     config = SimulatorConfig(
         ledger=options.ledger,

@@ -71,7 +71,7 @@ class IdempotencyStore:
     def inquire(self, lookup: StatusLookup, behavior: Behavior, now_ms: int) -> IdempotencyRecord | None:
         """Return the key's latest executed operation, if it is within the status lookup TTL."""
         for query in ("find_request", "last_forgotten"):
-            record = _to_record(self._ledger.row(query, service=lookup.service, key=lookup.key))
+            record = _to_record(self._ledger.row(query, service=lookup.service, key=lookup.subject))
             if record and record.acted_at is not None and behavior.is_within_lookup_ttl(now_ms - record.acted_at):
                 return record
         return None
@@ -210,7 +210,7 @@ class BatchProcessor:
         record = self._idempotency.inquire(lookup, self.behavior, now_ms)
         if record is None:
             return failure(404, "unknown_key", "no operation with this key is known")
-        return self._stored_response(lookup.key, record, now_ms)
+        return self._stored_response(lookup.subject, record, now_ms)
 
     def _stored_response(self, key: str, record: IdempotencyRecord, now_ms: int) -> OperationResult:
         if pending_ms := record.pending_ms(now_ms):

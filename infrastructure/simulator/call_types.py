@@ -79,15 +79,11 @@ class Mutation:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatusLookup:
-    """A status lookup by idempotency key."""
+    """A status lookup, whose subject is an idempotency key."""
 
     service: str
-    key: str
+    subject: str
     operation: Operation = "inquire"
-
-    @property
-    def subject(self) -> str:
-        return self.key
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -54,7 +54,7 @@ class Connection(asyncio.Protocol):
         self._waiting: deque[tuple[Request, bool]] = deque()
         self._busy = False
         self._draining = False
-        self._reset_request()
+        self.on_message_begin()
 
     def drain(self) -> None:
         """Finish the received requests, then close."""
@@ -85,7 +85,10 @@ class Connection(asyncio.Protocol):
     # httptools
 
     def on_message_begin(self) -> None:
-        self._reset_request()
+        self._url = b""
+        self._headers: dict[bytes, bytes] = {}
+        self._body = b""
+        self._header_bytes = 0
 
     def on_url(self, url: bytes) -> None:
         self._url += url
@@ -112,12 +115,6 @@ class Connection(asyncio.Protocol):
         self._serve_next()
 
     # Internal methods
-
-    def _reset_request(self) -> None:
-        self._url = b""
-        self._headers: dict[bytes, bytes] = {}
-        self._body = b""
-        self._header_bytes = 0
 
     def _count_header_bytes(self, size: int) -> None:
         self._header_bytes += size

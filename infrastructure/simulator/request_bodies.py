@@ -50,16 +50,13 @@ class Refund(Body):
     currency: Currency
 
 
-class ShipTo(Body):
+class Recipient(Body):
     name: Text
     street: Text
     city: Text
     country: Country
     region: Text | None = None
     postal_code: Text | None = None
-
-
-class Recipient(ShipTo):
     company: Text | None = None
     street2: Text | None = None
 

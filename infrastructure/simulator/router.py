@@ -91,10 +91,12 @@ class Router:
         route = _ROUTES.get(request.path)
         if route is not None:
             return _parse_mutation(route, request) if request.method == "POST" else _wrong_method("POST")
-        handlers = {"/control": self._control, "/ledger/summary": self._summary, "/ledger/rates": self._rates}
-        handler = {**handlers, "/healthz": _health}.get(request.path)
+        handler = {"/control": self._control, "/healthz": _health}.get(request.path)
         if handler is not None:
             return handler(request)
+        report = {"/ledger/summary": self._summary, "/ledger/rates": self._rates}.get(request.path)
+        if report is not None:
+            return report() if request.method == "GET" else _wrong_method("GET")
         if request.path.startswith(payments.TRANSACTIONS_PATH):
             return self._movements(request)
         return _parse_read(request)
@@ -120,9 +122,7 @@ class Router:
         self._processor.set_behavior(updated)
         return _json(updated.model_dump())
 
-    def _summary(self, request: Request) -> Reply:
-        if request.method != "GET":
-            return _wrong_method("GET")
+    def _summary(self) -> Reply:
         authorized = self._ledger.rows("sum_authorized")
         return _json(
             {
@@ -136,10 +136,8 @@ class Router:
             }
         )
 
-    def _rates(self, request: Request) -> Reply:
+    def _rates(self) -> Reply:
         """Report the number of calls and injected faults per operation and Unix second."""
-        if request.method != "GET":
-            return _wrong_method("GET")
         names = ("second", "operation", "calls", "spoiled")
         return _json({"rates": [dict(zip(names, row, strict=True)) for row in self._ledger.rows("count_calls")]})
 
@@ -163,7 +161,7 @@ def _parse_mutation(route: _Route, request: Request) -> Call | Reply:
 def _parse_read(request: Request) -> Call | Reply:
     match request.path.split("/"):
         case ["", service, "operations", key] if service in _SERVICES and key:
-            call: Call = StatusLookup(service=service, key=unquote(key))
+            call: Call = StatusLookup(service=service, subject=unquote(key))
         case ["", "carrier", "parcels", tracking] if tracking:
             call = Query(operation="track", subject=unquote(tracking), perform=carrier.track)
         case ["", "warehouse", "picks", reference] if reference:

@@ -11,7 +11,7 @@ import asyncio
 import signal
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -48,11 +48,8 @@ class SimulatorConfig:
 
 def serve(config: SimulatorConfig) -> None:
     """Serve until SIGTERM or SIGINT, then finish in-flight requests and return."""
-    ledger = Ledger(config.ledger)
-    try:
+    with closing(Ledger(config.ledger)) as ledger:
         asyncio.run(_serve(config, ledger))
-    finally:
-        ledger.close()
 
 
 class _Batcher:
