@@ -2,11 +2,11 @@
 
 from orderwright.infrastructure.simulator.stripe import intents, request_bodies
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
-from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateSession) -> StripeObject:
+def create(store: ObjectStore, body: request_bodies.CreateSession) -> StripeObject:
     """Create a session. Its PaymentIntent is not created until the customer pays."""
     return store.add(
         "cs_test",
@@ -17,7 +17,7 @@ def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateSe
         customer=body.customer,
         expires_at=store.now() + int(DAY_S),
         invoice=None,
-        metadata=dict(body.metadata) or (None if behavior.null_metadata else {}),
+        metadata=dict(body.metadata) or (None if store.behavior.null_metadata else {}),
         mode=body.mode,
         payment_intent=None,
         payment_intent_data=body.payment_intent_data.model_dump(),
@@ -35,11 +35,11 @@ def update(store: ObjectStore, object_id: str, body: request_bodies.UpdateSessio
     return session
 
 
-def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> StripeObject:
+def pay(store: ObjectStore, object_id: str, method: str) -> StripeObject:
     """Pay as the customer. With manual capture, the session stays `unpaid` although the funds are authorized."""
     session = _get_open(store, object_id)
     if session["mode"] == "subscription":
-        return _subscribe(store, behavior, session, method)
+        return _subscribe(store, session, method)
     body = request_bodies.CreateIntent(
         amount=session["amount_total"],
         currency=session["currency"],
@@ -48,14 +48,14 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
         payment_method_options=session["payment_method_options"],
         **session["payment_intent_data"],
     )
-    session["payment_intent"] = session["payment_intent"] or intents.create(store, behavior, body)["id"]
+    session["payment_intent"] = session["payment_intent"] or intents.create(store, body)["id"]
     confirmation = request_bodies.ConfirmIntent(payment_method=method)
-    intent = intents.confirm(store, behavior, session["payment_intent"], confirmation)
+    intent = intents.confirm(store, session["payment_intent"], confirmation)
     complete(store, intent)
     return session
 
 
-def _subscribe(store: ObjectStore, behavior: Behavior, session: StripeObject, method: str) -> StripeObject:
+def _subscribe(store: ObjectStore, session: StripeObject, method: str) -> StripeObject:
     """Pay the first invoice. The session refers only to that invoice, which has no payment during a trial."""
     invoice, is_trial = store.add("in", "invoice")["id"], session["subscription_data"]["trial_period_days"] > 0
     status = "no_payment_required"
@@ -63,7 +63,7 @@ def _subscribe(store: ObjectStore, behavior: Behavior, session: StripeObject, me
         body = request_bodies.CreateIntent(
             amount=session["amount_total"], currency=session["currency"], payment_method=method, confirm=True
         )
-        intent = intents.create(store, behavior, body)
+        intent = intents.create(store, body)
         status = "paid" if intent["status"] == "succeeded" else "unpaid"
         payment = {"type": "payment_intent", "payment_intent": intent["id"]}
         store.add(

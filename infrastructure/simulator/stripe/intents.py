@@ -4,13 +4,12 @@ from orderwright.infrastructure.simulator.stripe import disputes, radar, request
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
-from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}
 
 
-def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateIntent) -> StripeObject:
+def create(store: ObjectStore, body: request_bodies.CreateIntent) -> StripeObject:
     if body.customer is not None:
         store.get("customer", body.customer)
     if body.payment_method:
@@ -41,7 +40,7 @@ def create(store: ObjectStore, behavior: Behavior, body: request_bodies.CreateIn
     intent["client_secret"] = f"{intent['id']}_secret_of_nobody"
     store.emit_event("payment_intent.created", intent)
     if body.confirm:
-        _confirm(store, behavior, intent, off_session=body.off_session or body.error_on_requires_action)
+        _confirm(store, intent, off_session=body.off_session or body.error_on_requires_action)
     return intent
 
 
@@ -51,23 +50,23 @@ def update(store: ObjectStore, object_id: str, body: request_bodies.UpdateIntent
     return intent
 
 
-def confirm(store: ObjectStore, behavior: Behavior, object_id: str, body: request_bodies.ConfirmIntent) -> StripeObject:
+def confirm(store: ObjectStore, object_id: str, body: request_bodies.ConfirmIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     _require_status(intent, {"requires_payment_method", "requires_confirmation", "requires_action"}, "confirmed")
     card = get_card(store, body.payment_method or intent["payment_method"])
     _check_method(card, intent["amount"], intent["allowed_payment_method_types"])
     intent.update(next_action=None, last_payment_error=None)
     intent["payment_method"] = body.payment_method or intent["payment_method"]
-    _confirm(store, behavior, intent, off_session=False)
+    _confirm(store, intent, off_session=False)
     return intent
 
 
-def authenticate(store: ObjectStore, behavior: Behavior, object_id: str) -> StripeObject:
+def authenticate(store: ObjectStore, object_id: str) -> StripeObject:
     """Complete 3D Secure authentication as the customer."""
     intent = store.get("payment_intent", object_id)
     _require_status(intent, {"requires_action"}, "authenticated")
     intent["next_action"] = None
-    _charge(store, behavior, intent, get_card(store, intent["payment_method"]))
+    _charge(store, intent, get_card(store, intent["payment_method"]))
     return intent
 
 
@@ -134,7 +133,7 @@ def _check_method(card: Card, amount: int, allowed_types: list[str] | None) -> N
         )
 
 
-def _confirm(store: ObjectStore, behavior: Behavior, intent: StripeObject, *, off_session: bool) -> None:
+def _confirm(store: ObjectStore, intent: StripeObject, *, off_session: bool) -> None:
     """Confirm the intent. With `off_session`, the customer is not available to authenticate."""
     card = get_card(store, intent["payment_method"])
     intent["payment_method"] = resolve_payment_method(store, intent["payment_method"], intent)
@@ -144,10 +143,10 @@ def _confirm(store: ObjectStore, behavior: Behavior, intent: StripeObject, *, of
         intent.update(status="requires_action", next_action={"type": "use_stripe_sdk", "use_stripe_sdk": {}})
         store.emit_event("payment_intent.requires_action", intent)
         return
-    _charge(store, behavior, intent, card)
+    _charge(store, intent, card)
 
 
-def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> None:
+def _charge(store: ObjectStore, intent: StripeObject, card: Card) -> None:
     charge = store.add(
         "ch",
         "charge",
@@ -163,7 +162,7 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
         metadata=dict(intent["metadata"]),
         payment_intent=intent["id"],
         payment_method=intent["payment_method"],
-        payment_method_details=_details(store, behavior, intent, card),
+        payment_method_details=_details(store, intent, card),
         status="pending" if card.debit else "succeeded",
     )
     intent.update(latest_charge=charge["id"], last_payment_error=None)
@@ -187,15 +186,15 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
         radar.warn(store, intent)
 
 
-def _details(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> StripeObject:
+def _details(store: ObjectStore, intent: StripeObject, card: Card) -> StripeObject:
     if card.type != "card":
         return {"type": card.type, card.type: {}}
     requested = intent["payment_method_options"].get("card", {}).get("request_multicapture") == "if_available"
     details = {"brand": "visa", "last4": "4242"}
     if intent["capture_method"] != "manual" or card.decline:
         return {"type": "card", "card": details}
-    multicapture = {"status": "available" if requested and behavior.multicapture else "unavailable"}
-    expires_at = store.now() + int(behavior.hold_s)
+    multicapture = {"status": "available" if requested and store.behavior.multicapture else "unavailable"}
+    expires_at = store.now() + int(store.behavior.hold_s)
     return {"type": "card", "card": {**details, "capture_before": expires_at, "multicapture": multicapture}}
 
 

@@ -7,20 +7,19 @@ from orderwright.infrastructure.simulator.stripe import radar
 from orderwright.infrastructure.simulator.stripe.customers import get_card
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import CreateRefund
-from orderwright.infrastructure.simulator.stripe.settings import Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(store: ObjectStore, behavior: Behavior, body: CreateRefund) -> StripeObject:
+def create(store: ObjectStore, body: CreateRefund) -> StripeObject:
     charge = store.get("charge", body.charge or store.get("payment_intent", body.payment_intent)["latest_charge"])
     if not charge["amount_captured"]:
         raise invalid_request(f"Charge {charge['id']} has no captured amount to refund.", param="amount")
     if any(obj["charge"] == charge["id"] and not obj["is_charge_refundable"] for obj in store.all("dispute")):
         raise invalid_request(f"Charge {charge['id']} has been charged back.", code="charge_disputed")
-    return issue(store, behavior, charge, body)
+    return issue(store, charge, body)
 
 
-def issue(store: ObjectStore, behavior: Behavior, charge: StripeObject, body: CreateRefund) -> StripeObject:
+def issue(store: ObjectStore, charge: StripeObject, body: CreateRefund) -> StripeObject:
     """Refund a charge, even a disputed one."""
     refundable = charge["amount_captured"] - charge["amount_refunded"]
     if refundable == 0:
@@ -31,7 +30,7 @@ def issue(store: ObjectStore, behavior: Behavior, charge: StripeObject, body: Cr
     charge["amount_refunded"] += amount
     charge["refunded"] = charge["captured"] and amount == refundable
     slow = get_card(store, charge["payment_method"]).refund == "takes_time"
-    pending_reason = "insufficient_funds" if behavior.low_balance else "processing" if slow else None
+    pending_reason = "insufficient_funds" if store.behavior.low_balance else "processing" if slow else None
     refund = store.add(
         "re",
         "refund",
@@ -39,7 +38,7 @@ def issue(store: ObjectStore, behavior: Behavior, charge: StripeObject, body: Cr
         charge=charge["id"],
         currency=charge["currency"],
         failure_reason=None,
-        metadata=dict(body.metadata) or (None if behavior.null_metadata else {}),
+        metadata=dict(body.metadata) or (None if store.behavior.null_metadata else {}),
         payment_intent=charge["payment_intent"],
         reason=body.reason,
         pending_reason=pending_reason,
@@ -51,10 +50,10 @@ def issue(store: ObjectStore, behavior: Behavior, charge: StripeObject, body: Cr
     return refund
 
 
-def settle(store: ObjectStore, behavior: Behavior, refund: StripeObject) -> None:
+def settle(store: ObjectStore, refund: StripeObject) -> None:
     """Advance a refund once the balance covers it or the bank's processing time has passed."""
-    due = store.now() >= refund["created"] + behavior.bank_s
-    if {"processing": due, "insufficient_funds": not behavior.low_balance}.get(refund["pending_reason"]):
+    due = store.now() >= refund["created"] + store.behavior.bank_s
+    if {"processing": due, "insufficient_funds": not store.behavior.low_balance}.get(refund["pending_reason"]):
         set_status(store, refund, "succeeded")
     card = get_card(store, store.get("charge", refund["charge"])["payment_method"])
     if due and card.refund == "fails_later" and refund["status"] == "succeeded":

@@ -42,8 +42,7 @@ class RequestHandler:
     """Thread-safe request handler. A lock serializes operations on the object store."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:
-        self._behavior = Behavior()
-        self._store = ObjectStore(lambda: clock() + self._behavior.ahead_s)
+        self._store: ObjectStore = ObjectStore(lambda: clock() + self._store.behavior.ahead_s)
         self._idempotency = IdempotencyStore()
         self._lock = Lock()
 
@@ -52,7 +51,7 @@ class RequestHandler:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)
             _authenticate(request)
-            _check_permission(request, self._behavior)
+            _check_permission(request, self._store.behavior)
             return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
         except ApiError as error:
             return _error_reply(error)
@@ -60,11 +59,11 @@ class RequestHandler:
     def all(self, kind: str) -> list[StripeObject]:
         """Return the current state of all objects of a type, oldest first."""
         with self._lock:
-            catch_up(self._store, self._behavior)
+            catch_up(self._store)
             return [dict(obj) for obj in self._store.all(kind)]
 
     def _handle_post(self, request: Request) -> Reply:
-        key, behavior = request.headers.get("idempotency-key") or token_hex(16), _sample_faults(self._behavior)
+        key, behavior = request.headers.get("idempotency-key") or token_hex(16), _sample_faults(self._store.behavior)
         if behavior.fault == "too_many":
             raise ApiError(429, "invalid_request_error", "Too many requests", code="rate_limit")
         if behavior.fault == "lock_timeout":
@@ -98,9 +97,9 @@ class RequestHandler:
         route, object_id = match
         body = _validate(route.body, decode(request.form))
         with self._lock:
-            catch_up(self._store, self._behavior)
+            catch_up(self._store)
             self._store.request = {"id": f"req_{token_hex(7)}", "idempotency_key": key or None}
-            obj = route.perform(self._store, self._behavior, object_id, body)
+            obj = route.perform(self._store, object_id, body)
             return _json(self._store.expand(obj, body.expand))
 
     def _handle_control(self, request: Request) -> Reply:
@@ -108,8 +107,8 @@ class RequestHandler:
         params = _parse_json_body(request)
         with self._lock:
             if request.path == "/control":
-                self._behavior = _validate(Behavior, self._behavior.model_dump() | params)
-                return _json(self._behavior.model_dump())
+                self._store.behavior = _validate(Behavior, self._store.behavior.model_dump() | params)
+                return _json(self._store.behavior.model_dump())
             if request.path.startswith("/customers/"):
                 return _json(self._act_as_customer(request.path.removeprefix("/customers/"), params))
             if request.path.startswith("/bank/"):
@@ -117,23 +116,23 @@ class RequestHandler:
         raise not_found("page", request.path)
 
     def _act_as_customer(self, object_id: str, params: dict[str, Any]) -> StripeObject:
-        catch_up(self._store, self._behavior)
+        catch_up(self._store)
         if object_id.startswith("cs_"):
-            return checkout.pay(self._store, self._behavior, object_id, params.get("payment_method", "pm_card_visa"))
-        intent = intents.authenticate(self._store, self._behavior, object_id)
+            return checkout.pay(self._store, object_id, params.get("payment_method", "pm_card_visa"))
+        intent = intents.authenticate(self._store, object_id)
         checkout.complete(self._store, intent)
         return intent
 
     def _act_as_bank(self, object_id: str, params: dict[str, Any]) -> StripeObject:
         action = _validate(BankAction, params)
         store = self._store
-        catch_up(store, self._behavior)
+        catch_up(store)
         if object_id.startswith("re_"):
             return refunds.set_status(store, store.get("refund", object_id), action.status)
         if object_id.startswith("dp_") and action.status == "refunded":  # Stripe may list a resolution as a refund
             dispute = store.get("dispute", object_id)
             charge = store.get("charge", dispute["charge"])
-            return refunds.issue(store, self._behavior, charge, CreateRefund(amount=dispute["amount"]))
+            return refunds.issue(store, charge, CreateRefund(amount=dispute["amount"]))
         if object_id.startswith("dp_"):
             return disputes.set_status(store, store.get("dispute", object_id), action.status)
         intent = store.get("payment_intent", object_id)
@@ -232,7 +231,7 @@ def _convert_lists(value: Any) -> Any:  # noqa: ANN401 - arbitrarily nested valu
     return list(inner.values()) if inner and all(map(str.isdigit, inner)) else inner
 
 
-def catch_up(store: ObjectStore, behavior: Behavior) -> None:
+def catch_up(store: ObjectStore) -> None:
     """Apply the status changes that are due at the fake server's current time.
 
     Payment authorizations and Checkout Sessions expire. Pending payments and pending refunds complete.
@@ -240,23 +239,23 @@ def catch_up(store: ObjectStore, behavior: Behavior) -> None:
     now = store.now()
     store.request = {"id": None, "idempotency_key": None}
     for intent in store.all("payment_intent"):
-        if intent["status"] == "processing" and now >= intent["created"] + behavior.bank_s:
+        if intent["status"] == "processing" and now >= intent["created"] + store.behavior.bank_s:
             intents.succeed(store, intent)
         if intent["status"] == "requires_capture":
-            _expire(store, behavior, intent)
+            _expire(store, intent)
     for refund in store.all("refund"):
-        refunds.settle(store, behavior, refund)
+        refunds.settle(store, refund)
     for session in store.all("checkout.session"):
         if session["status"] == "open" and now >= session["expires_at"]:
             checkout.expire(store, session["id"])
-    if behavior.unlink_reviews:
+    if store.behavior.unlink_reviews:
         radar.unlink_closed_reviews(store)
 
 
-def _expire(store: ObjectStore, behavior: Behavior, intent: StripeObject) -> None:
+def _expire(store: ObjectStore, intent: StripeObject) -> None:
     charge = store.get("charge", intent["latest_charge"])
     card = charge["payment_method_details"].get("card", {})
-    if store.now() < card.get("capture_before", charge["created"] + behavior.hold_s):
+    if store.now() < card.get("capture_before", charge["created"] + store.behavior.hold_s):
         return
     if intent["amount_received"]:
         intents.finish(store, intent, charge)

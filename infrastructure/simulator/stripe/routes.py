@@ -16,7 +16,7 @@ from orderwright.infrastructure.simulator.stripe import (
     request_bodies,
 )
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
-from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 _ID = re.compile(r"(?:pi|ch|re|evt|cus|pm|cs|dp|prv)_")
@@ -27,7 +27,7 @@ class Route:
     """A parameter model and its handler. `perform` receives the object ID from the path, or an empty string."""
 
     body: type[request_bodies.Body]
-    perform: Callable[[ObjectStore, Behavior, str, Any], StripeObject]
+    perform: Callable[[ObjectStore, str, Any], StripeObject]
 
 
 def find(method: str, path: str) -> tuple[Route, str] | None:
@@ -41,21 +41,17 @@ def find(method: str, path: str) -> tuple[Route, str] | None:
 
 
 def _retrieve_route(kind: str) -> Route:
-    return Route(request_bodies.NoParameters, lambda store, _, object_id, __: store.get(kind, object_id))
+    return Route(request_bodies.NoParameters, lambda store, object_id, _: store.get(kind, object_id))
 
 
 def _create_route(model: type[request_bodies.Body], create: Callable[..., StripeObject]) -> Route:
-    return Route(model, lambda store, behavior, _, body: create(store, behavior, body))
-
-
-def _update_route(model: type[request_bodies.Body], update: Callable[..., StripeObject]) -> Route:
-    return Route(model, lambda store, _, object_id, body: update(store, object_id, body))
+    return Route(model, lambda store, _, body: create(store, body))
 
 
 def _list_route(kind: str, body: type[request_bodies.Page]) -> Route:
     """Build a list route. Each parameter that `body` adds to `Page` filters on the field of that name."""
 
-    def perform(store: ObjectStore, _: Behavior, __: str, page: request_bodies.Page) -> StripeObject:
+    def perform(store: ObjectStore, _: str, page: request_bodies.Page) -> StripeObject:
         filters = page.model_dump(exclude=set(request_bodies.Page.model_fields), exclude_none=True)
         matches = [obj for obj in store.all(kind) if filters.items() <= obj.items()]
         return store.page(matches, page, f"/v1/{kind.replace('.', '/')}s")
@@ -63,7 +59,7 @@ def _list_route(kind: str, body: type[request_bodies.Page]) -> Route:
     return Route(body, perform)
 
 
-def _list_events(store: ObjectStore, _: Behavior, __: str, page: request_bodies.ListEvents) -> StripeObject:
+def _list_events(store: ObjectStore, _: str, page: request_bodies.ListEvents) -> StripeObject:
     """List the events of the last 30 days. Only `type` accepts wildcards."""
     if page.type and page.types:
         raise invalid_request("Specify only one of type and types.")
@@ -76,12 +72,10 @@ def _list_events(store: ObjectStore, _: Behavior, __: str, page: request_bodies.
     return store.page(matches, page, "/v1/events")
 
 
-def _confirm(
-    store: ObjectStore, behavior: Behavior, object_id: str, body: request_bodies.ConfirmIntent
-) -> StripeObject:
+def _confirm(store: ObjectStore, object_id: str, body: request_bodies.ConfirmIntent) -> StripeObject:
     if store.session_of(store.get("payment_intent", object_id)):
         raise invalid_request("A PaymentIntent created by Checkout cannot be confirmed through the API.")
-    return intents.confirm(store, behavior, object_id, body)
+    return intents.confirm(store, object_id, body)
 
 
 _GET_ROUTES: Mapping[str, Route] = {
@@ -107,18 +101,16 @@ _GET_ROUTES: Mapping[str, Route] = {
 
 _POST_ROUTES: Mapping[str, Route] = {
     "payment_intents": _create_route(request_bodies.CreateIntent, intents.create),
-    "payment_intents/*": _update_route(request_bodies.UpdateIntent, intents.update),
+    "payment_intents/*": Route(request_bodies.UpdateIntent, intents.update),
     "payment_intents/*/confirm": Route(request_bodies.ConfirmIntent, _confirm),
-    "payment_intents/*/capture": _update_route(request_bodies.CaptureIntent, intents.capture),
-    "payment_intents/*/cancel": _update_route(request_bodies.CancelIntent, intents.cancel),
+    "payment_intents/*/capture": Route(request_bodies.CaptureIntent, intents.capture),
+    "payment_intents/*/cancel": Route(request_bodies.CancelIntent, intents.cancel),
     "refunds": _create_route(request_bodies.CreateRefund, refunds.create),
-    "disputes/*": _update_route(request_bodies.UpdateDispute, disputes.submit_evidence),
+    "disputes/*": Route(request_bodies.UpdateDispute, disputes.submit_evidence),
     "checkout/sessions": _create_route(request_bodies.CreateSession, checkout.create),
-    "checkout/sessions/*": _update_route(request_bodies.UpdateSession, checkout.update),
-    "checkout/sessions/*/expire": _update_route(
-        request_bodies.NoParameters, lambda store, cs, _: checkout.expire(store, cs)
-    ),
-    "reviews/*/approve": Route(request_bodies.NoParameters, lambda store, _, prv, __: radar.approve(store, prv)),
-    "customers": Route(request_bodies.CreateCustomer, lambda store, _, __, body: customers.create(store, body)),
-    "payment_methods/*/attach": _update_route(request_bodies.Attach, customers.attach),
+    "checkout/sessions/*": Route(request_bodies.UpdateSession, checkout.update),
+    "checkout/sessions/*/expire": Route(request_bodies.NoParameters, lambda store, cs, _: checkout.expire(store, cs)),
+    "reviews/*/approve": Route(request_bodies.NoParameters, lambda store, prv, _: radar.approve(store, prv)),
+    "customers": _create_route(request_bodies.CreateCustomer, customers.create),
+    "payment_methods/*/attach": Route(request_bodies.Attach, customers.attach),
 }

@@ -10,6 +10,7 @@ from typing import Any
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.request_bodies import Page
+from orderwright.infrastructure.simulator.stripe.settings import Behavior
 
 StripeObject = dict[str, Any]
 
@@ -19,9 +20,11 @@ class ObjectStore:
     """Stripe objects in their API format, indexed by ID and by type in creation order.
 
     `cards` maps payment method IDs to their simulated behavior. `request` identifies the current request in events.
+    `behavior` holds the account's current settings.
     """
 
     clock: Callable[[], float]
+    behavior: Behavior = field(default_factory=Behavior)
     objects: dict[str, StripeObject] = field(default_factory=dict)
     by_type: dict[str, list[StripeObject]] = field(default_factory=lambda: defaultdict(list))
     cards: dict[str, Card] = field(default_factory=dict)
