@@ -1,6 +1,6 @@
 """Create, confirm, capture and cancel payments (PaymentIntents) in the fake Stripe server."""
 
-from orderwright.infrastructure.simulator.stripe import disputes, radar, request_bodies
+from orderwright.infrastructure.simulator.stripe import radar, request_bodies, reversals
 from orderwright.infrastructure.simulator.stripe.cards import Card
 from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
@@ -215,7 +215,7 @@ def finish(store: ObjectStore, intent: StripeObject, charge: StripeObject) -> No
     store.emit_event("charge.captured" if intent["capture_method"] == "manual" else "charge.succeeded", charge)
     store.emit_event("payment_intent.succeeded", intent)
     if get_card(store, intent["payment_method"]).disputed:
-        disputes.create(store, charge)
+        reversals.open_dispute(store, charge)
 
 
 def _require_status(intent: StripeObject, states: set[str], action: str) -> None:

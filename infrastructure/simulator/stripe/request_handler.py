@@ -1,4 +1,8 @@
-"""Handle requests to the fake Stripe server: authentication, idempotency, fault injection and dispatch."""
+"""Handle requests to the fake Stripe server: authentication, idempotency, fault injection and dispatch.
+
+The server stores its first response to each idempotency key for 24 hours, even if that response is an error
+(docs.stripe.com/api/idempotent_requests).
+"""
 
 import json
 import re
@@ -15,17 +19,52 @@ from urllib.parse import parse_qsl
 
 from pydantic import BaseModel, ValidationError
 
-from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, radar, refunds, routes
+from orderwright.infrastructure.simulator.stripe import checkout, intents, radar, reversals, routes
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
-from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
 from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, CreateRefund, to_api_error
-from orderwright.infrastructure.simulator.stripe.settings import Behavior
+from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 M = TypeVar("M", bound=BaseModel)
 
 _KEY = re.compile(r"[sr]k_test_\w+")
 _BRACKETED_KEY = re.compile(r"\[([^\]]*)\]")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reply:
+    """An HTTP response. If `lost` is set, the server closes the connection instead of sending it."""
+
+    status: int
+    body: bytes
+    headers: tuple[tuple[str, str], ...] = ()
+    lost: bool = False
+
+
+class IdempotencyStore:
+    def __init__(self) -> None:
+        self._entries: dict[str, _Entry] = {}
+
+    def begin(self, key: str, fingerprint: str, now: float) -> Reply | None:
+        """Return the stored response for this key, or reserve the key and return None if it is new."""
+        entry = self._entries.get(key)
+        if entry is None or now >= entry.created_at + DAY_S:
+            self._entries[key] = _Entry(fingerprint, now)
+            return None
+        if entry.fingerprint != fingerprint:
+            message = f"Idempotency key '{key}' was already used with different parameters. Use a new key."
+            raise ApiError(400, "idempotency_error", message)
+        if entry.reply is None:
+            message = "Another request with this idempotency key is in progress."
+            raise ApiError(409, "invalid_request_error", message, code="idempotency_key_in_use")
+        return replace(entry.reply, headers=(*entry.reply.headers, ("Idempotent-Replayed", "true")))
+
+    def end(self, key: str, reply: Reply | None) -> None:
+        """Store the response. None releases the key, because execution never started."""
+        if reply is None:
+            del self._entries[key]
+        else:
+            self._entries[key].reply = reply
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,20 +167,61 @@ class RequestHandler:
         store = self._store
         catch_up(store)
         if object_id.startswith("re_"):
-            return refunds.set_status(store, store.get("refund", object_id), action.status)
+            return reversals.set_refund_status(store, store.get("refund", object_id), action.status)
         if object_id.startswith("dp_") and action.status == "refunded":  # Stripe may list a resolution as a refund
             dispute = store.get("dispute", object_id)
             charge = store.get("charge", dispute["charge"])
-            return refunds.issue(store, charge, CreateRefund(amount=dispute["amount"]))
+            return reversals.issue_refund(store, charge, CreateRefund(amount=dispute["amount"]))
         if object_id.startswith("dp_"):
-            return disputes.set_status(store, store.get("dispute", object_id), action.status)
+            return reversals.set_dispute_status(store, store.get("dispute", object_id), action.status)
         intent = store.get("payment_intent", object_id)
         if action.status == "review":
             return radar.open_review(store, intent, "manual")
         if action.status == "fraud_warning":
             return radar.warn(store, intent)
         charge = store.get("charge", intent["latest_charge"])
-        return disputes.create(store, charge, action.amount, action.status, action.case_type)
+        return reversals.open_dispute(store, charge, action.amount, action.status, action.case_type)
+
+
+def decode(text: str) -> dict[str, Any]:
+    """Decode Stripe's form encoding, which uses brackets for nested values.
+
+    `metadata[order]=7&expand[]=latest_charge` becomes `{"metadata": {"order": "7"}, "expand": ["latest_charge"]}`.
+    """
+    form: dict[str, Any] = {}
+    for name, value in parse_qsl(text, keep_blank_values=True):
+        _set_nested(form, [name.partition("[")[0], *_BRACKETED_KEY.findall(name)], value)
+    return {name: _convert_lists(value) for name, value in form.items()}
+
+
+def catch_up(store: ObjectStore) -> None:
+    """Apply the status changes that are due at the fake server's current time.
+
+    Payment authorizations and Checkout Sessions expire. Pending payments and pending refunds complete.
+    """
+    now = store.now()
+    store.request = {"id": None, "idempotency_key": None}
+    for intent in store.all("payment_intent"):
+        if intent["status"] == "processing" and now >= intent["created"] + store.behavior.bank_s:
+            intents.succeed(store, intent)
+        if intent["status"] == "requires_capture":
+            _expire(store, intent)
+    for refund in store.all("refund"):
+        reversals.settle_refund(store, refund)
+    for session in store.all("checkout.session"):
+        if session["status"] == "open" and now >= session["expires_at"]:
+            checkout.expire(store, session["id"])
+    if store.behavior.unlink_reviews:
+        radar.unlink_closed_reviews(store)
+
+
+@dataclass(slots=True)
+class _Entry:
+    """A stored request. `reply` is None while the request is in progress."""
+
+    fingerprint: str
+    created_at: float
+    reply: Reply | None = None
 
 
 def _authenticate(request: Request) -> None:
@@ -205,17 +285,6 @@ _SERVER_ERROR = replace(
 )
 
 
-def decode(text: str) -> dict[str, Any]:
-    """Decode Stripe's form encoding, which uses brackets for nested values.
-
-    `metadata[order]=7&expand[]=latest_charge` becomes `{"metadata": {"order": "7"}, "expand": ["latest_charge"]}`.
-    """
-    form: dict[str, Any] = {}
-    for name, value in parse_qsl(text, keep_blank_values=True):
-        _set_nested(form, [name.partition("[")[0], *_BRACKETED_KEY.findall(name)], value)
-    return {name: _convert_lists(value) for name, value in form.items()}
-
-
 def _set_nested(form: dict[str, Any], path: list[str], value: str) -> None:
     *outer, last = path
     for name in outer:
@@ -229,27 +298,6 @@ def _convert_lists(value: Any) -> Any:  # noqa: ANN401 - arbitrarily nested valu
         return value
     inner = {name: _convert_lists(child) for name, child in value.items()}
     return list(inner.values()) if inner and all(map(str.isdigit, inner)) else inner
-
-
-def catch_up(store: ObjectStore) -> None:
-    """Apply the status changes that are due at the fake server's current time.
-
-    Payment authorizations and Checkout Sessions expire. Pending payments and pending refunds complete.
-    """
-    now = store.now()
-    store.request = {"id": None, "idempotency_key": None}
-    for intent in store.all("payment_intent"):
-        if intent["status"] == "processing" and now >= intent["created"] + store.behavior.bank_s:
-            intents.succeed(store, intent)
-        if intent["status"] == "requires_capture":
-            _expire(store, intent)
-    for refund in store.all("refund"):
-        refunds.settle(store, refund)
-    for session in store.all("checkout.session"):
-        if session["status"] == "open" and now >= session["expires_at"]:
-            checkout.expire(store, session["id"])
-    if store.behavior.unlink_reviews:
-        radar.unlink_closed_reviews(store)
 
 
 def _expire(store: ObjectStore, intent: StripeObject) -> None:

@@ -6,15 +6,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from orderwright.infrastructure.simulator.stripe import (
-    checkout,
-    customers,
-    disputes,
-    intents,
-    radar,
-    refunds,
-    request_bodies,
-)
+from orderwright.infrastructure.simulator.stripe import checkout, customers, intents, radar, request_bodies, reversals
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.settings import DAY_S
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
@@ -105,8 +97,8 @@ _POST_ROUTES: Mapping[str, Route] = {
     "payment_intents/*/confirm": Route(request_bodies.ConfirmIntent, _confirm),
     "payment_intents/*/capture": Route(request_bodies.CaptureIntent, intents.capture),
     "payment_intents/*/cancel": Route(request_bodies.CancelIntent, intents.cancel),
-    "refunds": _create_route(request_bodies.CreateRefund, refunds.create),
-    "disputes/*": Route(request_bodies.UpdateDispute, disputes.submit_evidence),
+    "refunds": _create_route(request_bodies.CreateRefund, reversals.create_refund),
+    "disputes/*": Route(request_bodies.UpdateDispute, reversals.submit_evidence),
     "checkout/sessions": _create_route(request_bodies.CreateSession, checkout.create),
     "checkout/sessions/*": Route(request_bodies.UpdateSession, checkout.update),
     "checkout/sessions/*/expire": Route(request_bodies.NoParameters, lambda store, cs, _: checkout.expire(store, cs)),

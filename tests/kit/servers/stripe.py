@@ -26,8 +26,7 @@ from orderwright.domain.errors import OutcomeUnknown
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway
-from orderwright.infrastructure.simulator.stripe.idempotency import Reply
-from orderwright.infrastructure.simulator.stripe.request_handler import Request, RequestHandler
+from orderwright.infrastructure.simulator.stripe.request_handler import Reply, Request, RequestHandler
 from orderwright.infrastructure.simulator.stripe.server import StripeServer
 
 SECRET_KEY = "sk_test_of_nobody"
