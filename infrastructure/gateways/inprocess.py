@@ -19,8 +19,8 @@ from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways import http
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.infrastructure.simulator.embedded import EmbeddedSimulator
 from orderwright.infrastructure.simulator.router import Request
+from orderwright.infrastructure.simulator.server import EmbeddedSimulator
 from orderwright.infrastructure.simulator.settings import Behavior
 
 _CONNECTION_FAULTS = frozenset({"drop_before", "drop_after", "reset", "garbage", "drip", "huge"})

@@ -1,4 +1,6 @@
-"""The HTTP server for the fake external services. It listens on the loopback interface by default.
+"""Run the fake external services, as an HTTP server or inside the calling process.
+
+`EmbeddedSimulator` uses in-memory storage and no HTTP. The server listens on the loopback interface by default.
 
 The server executes requests that arrive together as one batch, in one database transaction. It reads no further
 requests from its sockets until that transaction commits, so it needs no threads or locks.
@@ -14,6 +16,7 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from threading import Lock
 
 import structlog
 
@@ -50,6 +53,26 @@ def serve(config: SimulatorConfig) -> None:
     """Serve until SIGTERM or SIGINT, then finish in-flight requests and return."""
     with closing(Ledger(config.ledger)) as ledger:
         asyncio.run(_serve(config, ledger))
+
+
+class EmbeddedSimulator:
+    """A thread-safe simulator whose replies depend only on the seed, the clock and the requests.
+
+    `intercept` may replace each call before it runs, to inject an outcome that has no behavior setting.
+    """
+
+    def __init__(self, behavior: Behavior, *, seed: int, clock_ms: Callable[[], int]) -> None:
+        self.ledger = Ledger(None)
+        self.processor = BatchProcessor(self.ledger, seed=seed, behavior=behavior, clock_ms=clock_ms)
+        self.intercept: Callable[[Call], Call] = lambda call: call
+        self._router = Router(self.processor, self.ledger)
+        self._lock = Lock()
+
+    def handle(self, request: Request) -> Reply:
+        """Serve a request. Exceptions propagate, because a 500 response would hide them behind a retry."""
+        with self._lock:
+            call = self._router.route(request)
+            return call if isinstance(call, Reply) else self.processor.execute([self.intercept(call)])[0]
 
 
 class _Batcher:

@@ -3,8 +3,7 @@
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.infrastructure.gateways.mail.message import compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, RenderedEmail
-from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
+from orderwright.infrastructure.gateways.mail.smtp_client import SmtpPool, mail_server
 
 
 class AlertMailer:

@@ -26,8 +26,7 @@ from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer
-from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
+from orderwright.infrastructure.gateways.mail.smtp_client import SmtpPool, mail_server
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
 from orderwright.infrastructure.gateways.provider import ProductNames

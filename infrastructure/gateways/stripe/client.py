@@ -18,13 +18,12 @@ from pydantic import BaseModel, ValidationError
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside_text
-from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
+from orderwright.domain.errors import Incident, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.response_classification import is_json, retry_after_s
 from orderwright.infrastructure.gateways.stripe.metadata import Installation
 from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Page, Problem, T
-from orderwright.infrastructure.gateways.stripe.secret_key import is_live
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -36,6 +35,7 @@ PAGE_SIZE = 100
 Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
 
+_VALID_KEY = re.compile(r"[rs]k_(?:test|live)_\w{1,250}", re.ASCII)
 _REQUEST_ID = re.compile(r"req_\w{1,50}")
 
 
@@ -56,7 +56,7 @@ class Client:
         bindings: PaymentBindings | None = None,
     ) -> None:
         self.installation = Installation(bindings)
-        self.is_live = is_live(secret_key)
+        self.is_live = _is_live(secret_key)
         self._pool = ConnectionPool(
             base_url,
             threads=threads,
@@ -149,6 +149,13 @@ def _safe_to_retry() -> Iterator[None]:
         yield
     except OutcomeUnknown as error:
         raise Transient(error.reason, retry_after_s=error.retry_after_s) from error
+
+
+def _is_live(secret_key: str) -> bool:
+    """Return whether this is a live-mode key. Raise `Misconfigured`, without the key, if it is malformed."""
+    if not _VALID_KEY.fullmatch(secret_key):
+        raise Misconfigured("invalid Stripe secret key: it must start with sk_live_, rk_live_, sk_test_ or rk_test_")
+    return secret_key[3:].startswith("live_")
 
 
 def _parse(response: HttpResponse, expected: type[M]) -> M | Problem:

@@ -1,15 +1,23 @@
 """Pydantic models for Stripe's API responses. The models reject values of the wrong type and ignore unknown fields."""
 
+import re
 from typing import Annotated, Generic, Literal, TypeVar
 
 from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
-from orderwright.infrastructure.gateways.stripe.secret_key import redact_keys
+
+_KEY_IN_TEXT = re.compile(r"[rs]k_(?:test|live)_[^\s'\"]+")
+
+
+def _redact_keys(text: str) -> str:
+    """Redact secret keys that a server may have echoed."""
+    return _KEY_IN_TEXT.sub("(a secret key)", text)
+
 
 Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(reject_card_number)]
-Code = Annotated[str, Field(max_length=200), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
-Message = Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
+Code = Annotated[str, Field(max_length=200), AfterValidator(mask_card_numbers), AfterValidator(_redact_keys)]
+Message = Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers), AfterValidator(_redact_keys)]
 Amount = Annotated[int, Field(ge=0, le=10**15)]
 Metadata = Annotated[dict[str, str], BeforeValidator(lambda value: {} if value is None else value)]
 Timestamp = Annotated[int, Field(ge=0, le=10**11)]

@@ -10,7 +10,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unavailable
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.connection import HttpResponse
-from orderwright.infrastructure.gateways.mail.smtp_pool import raise_for_reply
+from orderwright.infrastructure.gateways.mail.smtp_client import raise_for_reply
 from orderwright.infrastructure.gateways.response_classification import parse
 
 TEXT = "J\\u00fcrgen is unknown"

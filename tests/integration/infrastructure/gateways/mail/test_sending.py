@@ -21,8 +21,7 @@ from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import Mailbox, compose, parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier, smtp_notifier
 from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
-from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool, open_session
+from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, SmtpPool, mail_server, open_session
 from orderwright.infrastructure.sockets.socket_deadline import watchdog
 from tests.kit.servers.certificates import Certificates
 from tests.kit.servers.echo import echo_servers

@@ -7,7 +7,7 @@ import pytest
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.mail.message import parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
-from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
+from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, mail_server
 
 
 def server(url: str, password: str = "") -> MailServer:

@@ -1,4 +1,11 @@
-"""A size-limited pool of reusable SMTP sessions. A timeout limits the total time spent sending each email.
+"""An SMTP client with a size-limited pool of reusable sessions. A timeout limits the total time spent on each email.
+
+The server's URL has one of these forms:
+
+    smtps://user@host:465       The connection uses TLS from the start.
+    smtp://user@host:587        The connection must switch to TLS with STARTTLS.
+    smtp://127.0.0.1:25         A connection to the local machine uses no TLS.
+    smtp+insecure://relay:25    The connection uses no TLS and no login. Use this form only on a private network.
 
 The pool never resends a failed email, because the job queue schedules all retries.
 
@@ -14,19 +21,29 @@ because the high-level methods have these problems:
 import re
 import smtplib
 import socket
+import ssl
 from base64 import b64encode
 from contextlib import closing, suppress
+from dataclasses import dataclass, field
 from select import POLLIN, poll
 from threading import BoundedSemaphore, Lock
 from time import monotonic
+from typing import Literal
+from urllib.parse import SplitResult, unquote, urlsplit
 
-from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
+from orderwright.application.loopback import is_loopback
+from orderwright.domain.errors import Misconfigured, OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.domain.outside_text import quote
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
 from orderwright.infrastructure.gateways.mail.message import Message
-from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
 from orderwright.infrastructure.sockets.socket_deadline import Deadline, watchdog
+
+Security = Literal["tls", "starttls", "none"]
+
+_INVALID_URL_MESSAGE = "the mail server URL must have the form smtps://user@host:465 or smtp://user@host:587"
+_SECURITY_BY_SCHEME: dict[str, Security] = {"smtps": "tls", "smtp": "starttls", "smtp+insecure": "none"}
+_PORTS: dict[Security, int] = {"tls": 465, "starttls": 587, "none": 25}
 
 KEEP_IDLE_S = 15.0
 CHECK_TIMEOUT_S = 10.0
@@ -47,6 +64,48 @@ _BAD_MAILBOX = re.compile(
     re.IGNORECASE,
 )
 _ABOUT_SENDER = re.compile(rb"\bsender\b", re.IGNORECASE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MailServer:
+    """SMTP connection settings. `client` is the host name sent with EHLO."""
+
+    host: str
+    port: int
+    security: Security
+    tls: ssl.SSLContext
+    client: str
+    user: str = ""
+    password: str = field(default="", repr=False)
+
+    def __str__(self) -> str:
+        return f"{self.host}:{self.port}"
+
+
+def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | None = None) -> MailServer:
+    """Parse the URL or raise `Misconfigured`. Errors omit the URL, because it may contain a password."""
+    parts, port = _split(url)
+    host, user = parts.hostname or "", unquote(parts.username or "")
+    security = "none" if parts.scheme == "smtp" and is_loopback(host) else _SECURITY_BY_SCHEME[parts.scheme]
+    if user and security == "none" and not is_loopback(host):
+        raise Misconfigured(
+            "logging in to the mail server requires TLS: use an smtps:// URL. If the server requires no login, "
+            "remove the username from the URL"
+        )
+    if bool(user) != bool(password):
+        raise Misconfigured(
+            "the mail server credentials are incomplete. Put the username in the URL (smtps://user@host) and the "
+            "password in the `mail_password` setting. If the server requires no login, omit both"
+        )
+    return MailServer(
+        host=host,
+        port=port or _PORTS[security],
+        security=security,
+        tls=tls or ssl.create_default_context(),
+        client=client,
+        user=user,
+        password=password,
+    )
 
 
 class Session:
@@ -228,6 +287,20 @@ def check_rejection(reply: Reply, recipient: str, *, after_data: bool = False) -
         raise OutcomeUnknown("the email may have been accepted: invalid SMTP reply", may_duplicate=True)
     raise_for_reply((code, text))
     return None
+
+
+def _split(url: str) -> tuple[SplitResult, int | None]:
+    try:
+        parts = urlsplit(url.strip())
+        port = parts.port
+    except ValueError:
+        raise Misconfigured(_INVALID_URL_MESSAGE) from None
+    if parts.password is not None:
+        raise Misconfigured("the mail server URL must not contain a password: set `mail_password` instead")
+    has_extra_parts = parts.path.strip("/") or parts.query or parts.fragment
+    if parts.scheme not in _SECURITY_BY_SCHEME or not parts.hostname or has_extra_parts:
+        raise Misconfigured(_INVALID_URL_MESSAGE)
+    return parts, port
 
 
 def _connect(client: smtplib.SMTP, server: MailServer, limit: Deadline) -> socket.socket:
