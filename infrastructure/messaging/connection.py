@@ -53,7 +53,7 @@ class BrokerConnection(ABC):
         self._raw: Untyped = None
 
     def open(self) -> None:
-        self.open_at(self.url)
+        self.open_at(self.settings.url)
 
     def open_at(self, url: str) -> None:
         # Avoid kombu's `connect`, which sleeps and retries, and its `connection` property, which reconnects implicitly.
@@ -69,13 +69,9 @@ class BrokerConnection(ABC):
         self._raw = self.transport.establish_connection()
         self.channel = self.new_channel()
 
-    @property
-    def url(self) -> str:
-        return self.settings.url
-
-    @abstractmethod
     def options(self) -> dict[str, Untyped]:
         """Return the kombu transport options."""
+        return {}
 
     def connection_arguments(self, url: str) -> dict[str, Untyped]:
         return {}
@@ -231,11 +227,9 @@ class BrokerConnection(ABC):
         """Close gracefully within about a second. Safe to call on a broken connection."""
         self.collect()
 
+    @abstractmethod
     def collect(self) -> None:
         """Release local resources without contacting the broker."""
-        client, self._client = self._client, None
-        if client is not None:
-            client.collect()
 
     def interrupt(self) -> None:
         """Interrupt a call that is blocking another thread. The connection is unusable afterwards."""

@@ -60,9 +60,6 @@ class Transport(NonBlockingTransport, memory.Transport):
 class MemoryConnection(VirtualConnection):
     transport_class = Transport
 
-    def options(self) -> dict[str, Untyped]:
-        return {}
-
     def depth(self, queue: str) -> int | None:
         waiting = self.channel.registry.queues.get(queue)
         return None if waiting is None else waiting.qsize()

@@ -6,11 +6,10 @@ Consumers normally learn of new messages through PostgreSQL's LISTEN/NOTIFY. Tha
 connection pooler such as PgBouncer, so consumers that use a pooler poll their queues every second.
 """
 
-import contextlib
 import os
 import socket
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 import psycopg
@@ -49,7 +48,6 @@ class SingleConnectionPool:
     def __init__(self, settings: BrokerSettings, *, consuming: bool) -> None:
         self._settings = settings
         self._consuming = consuming
-        self._io_timeout_s = settings.io_timeout_s
         self._connection: psycopg.Connection[Row] | None = None
         self.is_pooled = False
 
@@ -67,12 +65,12 @@ class SingleConnectionPool:
     @contextmanager
     def connection(self) -> Iterator[psycopg.Connection[Row]]:
         connection = self._open_connection()
-        with watchdog.limit(connection.fileno(), self._io_timeout_s) as limit:
+        with watchdog.limit(connection.fileno(), self._settings.io_timeout_s) as limit:
             try:
                 yield connection
             except psycopg.Error as error:
                 if limit.expired:
-                    raise BrokerTimeout(f"the database did not respond in {self._io_timeout_s:g} s") from error
+                    raise BrokerTimeout(f"the database did not respond in {self._settings.io_timeout_s:g} s") from error
                 raise
 
     def execute(self, query: str | sql.Composed, arguments: Params | None = None) -> psycopg.Cursor[Row]:
@@ -107,7 +105,7 @@ class SingleConnectionPool:
     def interrupt(self) -> None:
         """Shut the socket down to interrupt a thread that is waiting for the server."""
         connection = self._connection
-        with contextlib.suppress(psycopg.Error, OSError):
+        with suppress(psycopg.Error, OSError):
             if connection is not None:
                 with socket.socket(fileno=os.dup(connection.fileno())) as duplicate:
                     duplicate.shutdown(socket.SHUT_RDWR)

@@ -273,9 +273,8 @@ class PgmqConnection(VirtualConnection):
     transport_class = Transport
     _next_extension = 0.0
 
-    @property
-    def url(self) -> str:
-        return "pgmq://"  # the transport reads the full DSN from the settings
+    def open(self) -> None:
+        self.open_at("pgmq://")  # the transport reads the full DSN from the settings
 
     def options(self) -> dict[str, Untyped]:
         return {
