@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.orders.commands import CancelOrder, ReleaseOrder
 from orderwright.application.payments.commands import SyncPayment
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.infrastructure.simulator.stripe import intents
+from orderwright.infrastructure.simulator.stripe import request_bodies, routes
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from tests.kit.shop.stripe_order import TOTAL, OneOrder
 
@@ -39,7 +39,7 @@ def test_the_first_invoice_pays_for_the_order_and_is_refunded_if_it_is_cancelled
         raise invalid_request("This PaymentIntent was created by an invoice.")
 
     if not accepts_metadata:
-        monkeypatch.setattr(intents, "update", refuse)
+        monkeypatch.setitem(routes._POST_ROUTES, "payment_intents/*", routes.Route(request_bodies.UpdateIntent, refuse))
     subscribe(shop)
     if ships:
         shop.ship()
