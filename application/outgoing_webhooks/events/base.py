@@ -52,10 +52,14 @@ class Line(Struct, frozen=True, omit_defaults=True):
     bundle_line_id: str | None = None
 
 
-class OrderPayload(Struct, frozen=True, kw_only=True):
+class _Replaceable(Struct, frozen=True, kw_only=True):
+    original_order_id: str | None = None  # keyword-only, so that it is the last field of every payload
+
+
+class OrderPayload(_Replaceable, frozen=True):
     """The base of all payloads about an order. `MessageBuilder` sets `original_order_id` for a replacement order."""
 
-    original_order_id: str | None = None
+    order_id: str
 
 
 def payload_lines(units: Sequence[Units], view: OrderView) -> list[Line]:

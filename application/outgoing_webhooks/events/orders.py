@@ -15,7 +15,6 @@ from orderwright.domain.values import Units
 class AcceptedOrder(OrderPayload, frozen=True):
     """`total` is in minor units."""
 
-    order_id: str
     total: int
     currency: str
     lines: list[Line]
@@ -28,7 +27,6 @@ class OrderHold(OrderPayload, frozen=True):
     names of all holds that the order has after this event.
     """
 
-    order_id: str
     reason: str
     holds: list[str]
     name: str
@@ -39,7 +37,6 @@ class OrderHold(OrderPayload, frozen=True):
 class BackorderedOrder(OrderPayload, frozen=True):
     """`lines` has all units that the order waits for. `expected_on` is the day on which all are expected in stock."""
 
-    order_id: str
     lines: list[Line]
     expected_on: date | None = None
 
@@ -47,7 +44,6 @@ class BackorderedOrder(OrderPayload, frozen=True):
 class Cancellation(OrderPayload, frozen=True):
     """`reason` is a `CancelReason` value. `partial` is true if the order still has units that are not cancelled."""
 
-    order_id: str
     reason: str
     lines: list[Line]
     partial: bool
@@ -59,7 +55,6 @@ class EditedOrder(OrderPayload, frozen=True):
     `total` is the order's new total in minor units. Like the first total, it includes units that were cancelled.
     """
 
-    order_id: str
     edit: int
     removed: list[Line]
     added: list[Line]
@@ -70,7 +65,6 @@ class EditedOrder(OrderPayload, frozen=True):
 class RefusedEdit(OrderPayload, frozen=True):
     """`reason` is `too_late`, `payment_failed`, `payment_changed` or `out_of_stock`."""
 
-    order_id: str
     edit: int
     reason: str
 
@@ -78,7 +72,6 @@ class RefusedEdit(OrderPayload, frozen=True):
 class ClosedOrder(OrderPayload, frozen=True):
     """The final outcome of an order."""
 
-    order_id: str
     outcome: OpenEnum[Outcome]
 
 

@@ -16,7 +16,6 @@ class PaymentChange(OrderPayload, frozen=True):
     `edit` is set if the event concerns the second payment of that order edit.
     """
 
-    order_id: str
     amount: int
     currency: str
     reference: str | None

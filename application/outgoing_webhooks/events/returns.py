@@ -19,7 +19,6 @@ from orderwright.domain.process import OrderView
 class Return(OrderPayload, frozen=True):
     """`number` counts from 1 within the order. `reason` is a `ReturnReason` value."""
 
-    order_id: str
     number: int
     reason: str
     warehouse: str
@@ -29,7 +28,6 @@ class Return(OrderPayload, frozen=True):
 class ReturnLabel(OrderPayload, frozen=True):
     """`number` identifies the return. Download the label file through the API."""
 
-    order_id: str
     number: int
     carrier: str | None
     tracking_number: str
@@ -38,7 +36,6 @@ class ReturnLabel(OrderPayload, frozen=True):
 class ReturnReceipt(OrderPayload, frozen=True):
     """The units of this receipt only. `complete` is true if no more units of the return are expected."""
 
-    order_id: str
     number: int
     warehouse: str
     restocked: list[Line]
@@ -53,7 +50,6 @@ class ReturnSettlement(OrderPayload, frozen=True):
     `reason` is `lost`, `damaged` or `returned` with a `parcel`, or `replacement_cancelled`.
     """
 
-    order_id: str
     number: int
     reason: str
     parcel: int | None

@@ -18,7 +18,6 @@ from orderwright.domain.process import OrderView
 class Parcel(OrderPayload, frozen=True):
     """`parcel` counts from 1. Digital goods have no warehouse. A parcel without tracking has no carrier or number."""
 
-    order_id: str
     parcel: int
     warehouse: str | None
     carrier: str | None
