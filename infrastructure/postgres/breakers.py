@@ -6,8 +6,11 @@ come from the database clock.
 """
 
 from collections.abc import Mapping, Sequence
+from dataclasses import fields
 from datetime import datetime
 from typing import Any
+
+from psycopg.rows import dict_row
 
 from orderwright.application.breakers.model import Breaker, Changed, Permit, State, Transition
 from orderwright.application.breakers.outliers import FailingOrder
@@ -17,28 +20,8 @@ from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("breakers")
-_COLUMNS = (
-    "dependency",
-    "version",
-    "state",
-    "since",
-    "why",
-    "forced",
-    "forced_until",
-    "failure_rate",
-    "troubled_since",
-    "openings",
-    "probe_at",
-    "hold_until",
-    "issued",
-    "succeeded",
-    "failed",
-    "normal_rate",
-    "release_rate",
-    "steady_until",
-    "tokens",
-    "tokens_at",
-)
+# Each of the other two fields is stored in three array columns.
+_COLUMNS = [field.name for field in fields(Breaker) if field.name not in {"permits", "failing"}]
 _CALL_COUNT_RETENTION_S = 7200
 _TEXT_LIMIT = 1000
 
@@ -50,9 +33,10 @@ class PostgresBreakers:
         self._database = database
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        rows = self._database.rows(_SQL["read"], binary=True)
-        breakers = [_breaker_from_row(row) for _, *row in rows if row[0] is not None]
-        return rows[0][0], {breaker.dependency: breaker for breaker in breakers}
+        with self._database.connection() as connection:
+            rows = connection.cursor(row_factory=dict_row).execute(_SQL["read"], binary=True).fetchall()
+        breakers = [_breaker_from_row(row) for row in rows if row["dependency"] is not None]
+        return rows[0]["at"], {breaker.dependency: breaker for breaker in breakers}
 
     def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         statement = _SQL["insert" if after.version == 0 else "update"]
@@ -90,10 +74,10 @@ class PostgresBreakers:
         ]
 
 
-def _breaker_from_row(row: Sequence[Any]) -> Breaker:
-    values = dict(zip(_COLUMNS, row, strict=False))
-    lists = row[len(_COLUMNS) :]
-    permits, failing = zip(*lists[:3], strict=True), zip(*lists[3:], strict=True)
+def _breaker_from_row(row: Mapping[str, Any]) -> Breaker:
+    values = {name: row[name] for name in _COLUMNS}
+    permits = zip(row["permit_ids"], row["permit_holders"], row["permit_expiries"], strict=True)
+    failing = zip(row["failing_orders"], row["failing_passed"], row["failing_times"], strict=True)
     return Breaker(
         **{**values, "state": State(values["state"])},
         permits=tuple(Permit(id=number, holder=holder, expires_at=until) for number, holder, until in permits),
