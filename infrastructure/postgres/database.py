@@ -6,7 +6,7 @@ The connections also work through an external connection pooler such as PgBounce
 import os
 import select
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from functools import cache, partial
 from typing import Any
@@ -16,6 +16,7 @@ import structlog
 from psycopg import errors as pg
 from psycopg.abc import Params
 from psycopg.conninfo import conninfo_to_dict
+from psycopg.sql import Composed
 from psycopg_pool import ConnectionPool, PoolTimeout
 
 from orderwright.application.diagnostics.failpoints import reach
@@ -27,6 +28,7 @@ from orderwright.infrastructure.tls_warning import warn_if_database_unverified
 log = structlog.get_logger()
 
 Connection = psycopg.Connection[tuple[Any, ...]]
+Query = bytes | str | Composed
 
 _SOCKET_OPTIONS = {
     "connect_timeout": "3",
@@ -144,6 +146,11 @@ def fetch_all(connection: Connection, statement: bytes, arguments: Mapping[str, 
     return rows
 
 
+def column_arrays(rows: Collection[Sequence[Any]], *names: str) -> dict[str, Any]:
+    """Turn rows into one named array parameter per column, for a statement that calls `unnest`."""
+    return {name: [row[index] for row in rows] for index, name in enumerate(names)}
+
+
 def same_database(first: str, second: str) -> bool | None:
     """Return whether two DSNs reach the same database, or None without permission to check.
 
@@ -220,12 +227,12 @@ class Database:
             finally:
                 self._pool.putconn(connection)
 
-    def rows(self, statement: bytes | str, arguments: Params | None = None, **options: bool) -> list[tuple[Any, ...]]:
+    def rows(self, statement: Query, arguments: Params | None = None, **options: bool) -> list[tuple[Any, ...]]:
         """Run one query on a borrowed connection. `options` are psycopg's `prepare` and `binary`."""
         with self.connection() as connection:
             return connection.execute(statement, arguments, **options).fetchall()
 
-    def execute(self, statement: bytes | str, arguments: Params | None = None, **options: bool) -> int:
+    def execute(self, statement: Query, arguments: Params | None = None, **options: bool) -> int:
         """Like `rows`, but return the number of affected rows."""
         with self.connection() as connection:
             return connection.execute(statement, arguments, **options).rowcount

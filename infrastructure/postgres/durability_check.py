@@ -4,8 +4,9 @@ from collections.abc import Mapping
 
 import structlog
 
+from orderwright.application.ports.health_queries import ServerInfo
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.postgres.health_queries import read_server_info
+from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 log = structlog.get_logger()
@@ -14,12 +15,13 @@ log = structlog.get_logger()
 def require_durability(
     store: PostgresStore, *, accept_data_loss: bool, durable_storage: bool = False
 ) -> Mapping[str, str]:
-    """Return the durability settings in effect for the store's sessions.
+    """Return the durability settings in effect for the store's sessions; they can differ per database and role.
 
     Raises `Misconfigured` if one is off, unless `accept_data_loss` is set.
     """
     with store.transaction() as transaction:
-        settings = read_server_info(transaction.connection).durability(durable_storage=durable_storage)
+        [row] = transaction.connection.execute(load("health_queries")["server"]).fetchall()
+    settings = ServerInfo(*row).durability(durable_storage=durable_storage)
     disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
     if disabled and not accept_data_loss:
         raise Misconfigured(

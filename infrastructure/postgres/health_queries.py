@@ -6,7 +6,13 @@ from typing import Any
 from orderwright.application.ports import health_queries as port
 from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
+from orderwright.infrastructure.postgres.database import (
+    column_arrays,
+    connect,
+    is_pooled,
+    translate_errors,
+    with_timeout,
+)
 from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.migration_files import newest_migration
@@ -14,12 +20,6 @@ from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("health_queries")
 DEADLINE_S = 60.0
-
-
-def read_server_info(connection: Connection) -> port.ServerInfo:
-    """Return the server version and durability settings of this session; they can differ per database and role."""
-    [row] = connection.execute(_SQL["server"]).fetchall()
-    return port.ServerInfo(*row)
 
 
 class HealthQueries:
@@ -97,10 +97,7 @@ class HealthQueries:
 
     def missing(self, keys: Iterable[JobKey]) -> list[JobKey]:
         """Return the jobs that are not in the job queue."""
-        rows = [(key.order_id, key.step, key.part, key.ordinal) for key in keys]
-        names = ("orders", "steps", "parts", "ordinals")
-        arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        results = self._rows("missing", arguments)
+        results = self._rows("missing", column_arrays(list(keys), "orders", "steps", "parts", "ordinals"))
         return [JobKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
 
     def orders_without_jobs(self, limit: int) -> list[str]:

@@ -17,7 +17,7 @@ from orderwright.application.ports.partition_hashing import PartitionSet
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.process.core.jobs import DeadLetter, DesiredJob, Job, JobKey, JobRow, Step, StepQueueStats
 from orderwright.domain.process.steps.job_dependencies import JobFilter
-from orderwright.infrastructure.postgres.database import Database, fetch_all, transaction
+from orderwright.infrastructure.postgres.database import Database, column_arrays, fetch_all, transaction
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
@@ -127,8 +127,7 @@ class PostgresJobQueue:
     def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int:
         """Release the jobs that the database assigns to this owner but that are not in `held`. Return their number."""
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
-        names = ("orders", "steps", "parts", "ordinals", "epochs")
-        arguments: dict[str, Any] = {name: [row[index] for row in rows] for index, name in enumerate(names)}
+        arguments = column_arrays(rows, "orders", "steps", "parts", "ordinals", "epochs")
         return self._database.execute(_SQL["release_untracked"], {**arguments, "holder": holder})
 
     def abandon(self, holder: LeaseOwner) -> None:
@@ -163,8 +162,7 @@ class PostgresJobQueue:
     def enqueue_missing(self, desired: Iterable[DesiredJob]) -> int:
         """Enqueue the jobs that are missing from the queue. Return the number inserted."""
         rows = [(*job.key, job.due, job.dependency) for job in desired]
-        names = ("orders", "steps", "parts", "ordinals", "dues", "dependencies")
-        arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
+        arguments = column_arrays(rows, "orders", "steps", "parts", "ordinals", "dues", "dependencies")
         return self._database.execute(_SQL["insert_missing"], arguments)
 
     def _requeue_jobs_of(self, owners_query: str) -> int:

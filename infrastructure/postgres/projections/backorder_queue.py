@@ -14,6 +14,7 @@ from orderwright.application.projections.projection import SqlRowStore, Table
 from orderwright.application.projections.stock_levels import BackorderKey, backorder_key_of
 from orderwright.domain.backorder_queue import BEFORE_ALL
 from orderwright.domain.stock import StockBackordered
+from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
@@ -78,8 +79,7 @@ def _ordered_complete(store: SqlRowStore, keys: set[BackorderKey]) -> dict[Backo
 
 
 def _update_blocks(store: SqlRowStore, blocks: set[tuple[str, str, int]]) -> None:
-    warehouses, skus, numbers = map(list, zip(*blocks, strict=True))
-    arguments = {"warehouses": warehouses, "skus": skus, "blocks": numbers}
+    arguments = column_arrays(blocks, "warehouses", "skus", "blocks")
     rows = list(store.execute(_SQL["block_totals"], arguments, prepare=False))
     if empty := blocks - {row[:3] for row in rows}:
         store.delete(BLOCKS, empty)

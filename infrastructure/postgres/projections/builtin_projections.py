@@ -6,7 +6,7 @@ For each batch of events, these two projections load the affected rows, update t
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import Any, get_args
+from typing import get_args
 
 from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
@@ -19,6 +19,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent
 from orderwright.domain.streams import ORDER_CATEGORIES
+from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.projections.backorder_queue import BLOCKS, QUEUE, update_queues
 from orderwright.infrastructure.postgres.projections.order_problems import Attention
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
@@ -128,22 +129,18 @@ class StockLevels(Projection):
         update_queues(store, events)
 
     def _read(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> StockRows:
-        keys = _columns({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")
+        keys = column_arrays({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")
         levels = [StockLevel(*row) for row in store.execute(_SQL["levels"], keys, binary=True)]
         rows = StockRows(levels={(level.warehouse, level.sku): level for level in levels})
         backorder_keys = {key for event in events if (key := stock_levels.backorder_key_of(event))}
         if backorder_keys:
-            arguments = _columns(backorder_keys, "warehouses", "skus", "orders")
+            arguments = column_arrays(backorder_keys, "warehouses", "skus", "orders")
             cursor = store.execute(_SQL["queued"], arguments, binary=True)
             rows.queued.update({(row[0], row[1], row[2]): row[3] for row in cursor})
         if delivery_keys := {key for event in events if (key := stock_levels.delivery_key_of(event))}:
             for row in store.read(self.deliveries, delivery_keys):
                 rows.deliveries[row[0], row[1], row[2]] = DeliveryRow(*row)
         return rows
-
-
-def _columns(rows: Iterable[tuple[str, ...]], *names: str) -> dict[str, Any]:
-    return {name: list(column) for name, column in zip(names, zip(*rows, strict=True), strict=True)}
 
 
 READ_MODELS: Mapping[str, Projection] = {

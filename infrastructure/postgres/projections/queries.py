@@ -59,9 +59,8 @@ class ReadModelQueries:
         `number` is the numeric part of an order ID. The `tracking` numbers have only uppercase letters and digits.
         """
         arguments = {"number": number, "tracking": list(tracking), "limit": limit}
-        with self._database.connection() as connection:
-            rows = connection.execute(_SEARCH, arguments, prepare=False)
-            return [(parse_stream(stream)[1], matched) for stream, matched in rows]
+        rows = self._database.rows(_SEARCH, arguments, prepare=False)
+        return [(parse_stream(stream)[1], matched) for stream, matched in rows]
 
     def match_sku_and_prefix(self, encoded: str) -> tuple[bool, bool]:
         """Return whether any order has this SKU, and whether any order ID starts with this text."""
@@ -76,9 +75,8 @@ class ReadModelQueries:
 
     def count_backordered(self) -> int:
         """Return the number of orders that have backordered units."""
-        with self._database.connection() as connection:
-            [(count,)] = connection.execute(*count_backordered(), prepare=False)
-            return int(count)
+        [(count,)] = self._database.rows(*count_backordered(), prepare=False)
+        return int(count)
 
     def attention(
         self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
@@ -213,8 +211,7 @@ class ReadModelQueries:
 
     def _attention_rows(self, name: str, **arguments: object) -> Sequence[Any]:
         statement = _ATTENTION[name].format(**_ATTENTION)
-        with self._database.connection() as connection:
-            return connection.execute(statement, arguments | self._supplied, prepare=False).fetchall()
+        return self._database.rows(statement, arguments | self._supplied, prepare=False)
 
     def _product_rows(self, name: str, **arguments: object) -> list[Any]:
         # Not prepared, because a cached plan becomes slow as the tables grow.
