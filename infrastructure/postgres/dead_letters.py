@@ -11,17 +11,17 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 import orjson
+from psycopg.abc import Params
 from psycopg.sql import SQL, Composed
 from psycopg.types.json import Jsonb
 
 from orderwright.application.ports import dead_letters as port
 from orderwright.application.ports.encryption import ERASED, REDACTED_PLACEHOLDER
-from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.database import Connection, Query
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
@@ -80,8 +80,7 @@ class PostgresDeadLetters:
             "copy_id": message.copy_id,
             **_encrypt_message(key, message.body[: port.BODY_LIMIT], message.headers),
         }
-        with self._connection() as connection:
-            [(added,)] = connection.execute(_SQL["add"], arguments)
+        [(added,)] = self._run(_SQL["add"], arguments)
         return int(added)
 
     def page(
@@ -92,8 +91,7 @@ class PostgresDeadLetters:
         order = SQL("ORDER BY d.id DESC LIMIT %s") if newest else SQL("ORDER BY d.id LIMIT %s")
         where, arguments = _where(criteria)
         statement = SQL(" ").join([_fragment("columns"), where, SQL("AND"), keyset, order])
-        with self._connection() as connection:
-            rows = connection.execute(statement, [*arguments, after, limit]).fetchall()
+        rows = self._run(statement, [*arguments, after, limit])
         try:
             return _to_records(self._key_store, rows)
         except KeyAccessDenied:  # a role without access to the keys gets the list without operator notes
@@ -101,9 +99,8 @@ class PostgresDeadLetters:
 
     def count(self, criteria: port.Filter) -> int:
         where, arguments = _where(criteria)
-        with self._connection() as connection:
-            row = connection.execute(SQL("SELECT count(*) FROM dead_letters d {}").format(where), arguments).fetchone()
-        return int(row[0]) if row else 0
+        [(count,)] = self._run(SQL("SELECT count(*) FROM dead_letters d {}").format(where), arguments)
+        return int(count)
 
     def groups(self, criteria: port.Filter, *, limit: int = 100) -> Sequence[port.DeadLetterGroup]:
         where, arguments = _where(criteria)
@@ -111,36 +108,30 @@ class PostgresDeadLetters:
         largest = SQL("({}) AS g").format(SQL(" ").join([_fragment("groups"), where, tail]))
         with_newest = SQL("JOIN dead_letters l ON l.id = g.newest ORDER BY g.letters DESC, g.cause_hash")
         statement = SQL(" ").join([_fragment("group_details"), largest, with_newest])
-        with self._connection() as connection:
-            return [_group(row) for row in connection.execute(statement, [*arguments, limit])]
+        rows = self._run(statement, [*arguments, limit])
+        names = ("group", "place", "cause", "example", "letters", "first_died_at", "died_at")
+        return [port.DeadLetterGroup(**dict(zip(names, row, strict=True))) for row in rows]
 
     def get(self, ids: Sequence[int]) -> Sequence[port.DeadLetterRecord]:
-        with self._connection() as connection:
-            rows = connection.execute(_SQL["get"], {"ids": list(ids)}).fetchall()
+        rows = self._run(_SQL["get"], {"ids": list(ids)})
         return _to_records(self._key_store, rows)
 
     def erase(self, ids: Sequence[int]) -> None:
         """Erase the contents of these messages. Destroy their keys as well to make backups unreadable."""
-        with self._store.transaction() as transaction:
-            transaction.connection.execute(_SQL["erase"], {"ids": list(ids)})
+        self._run(_SQL["erase"], {"ids": list(ids)})
 
     def encrypt_messages(self, limit: int) -> int:
         """Encrypt up to `limit` plain-text messages from earlier releases. Return the number encrypted."""
-        with self._connection() as connection:
-            ids = [row[0] for row in connection.execute(_SQL["plain_messages"], {"limit": limit})]
+        ids = [row[0] for row in self._run(_SQL["plain_messages"], {"limit": limit})]
         for dead_letter in self.get(ids):
             key = _message_key(self._key_store, dead_letter.origin, dead_letter.message_id, dead_letter.sha256)
-            with self._connection() as connection:
-                connection.execute(
-                    _SQL["store_encrypted"],
-                    {"id": dead_letter.id, **_encrypt_message(key, dead_letter.body or b"", dead_letter.headers)},
-                )
+            encrypted = _encrypt_message(key, dead_letter.body or b"", dead_letter.headers)
+            self._run(_SQL["store_encrypted"], {"id": dead_letter.id, **encrypted})
         return len(ids)
 
     def plain_notes(self, *, after: int, limit: int) -> list[PlainNote]:
         """Return a page of unencrypted operator notes."""
-        with self._connection() as connection:
-            rows = connection.execute(_SQL["plain_notes"], {"after": after, "limit": limit}).fetchall()
+        rows = self._run(_SQL["plain_notes"], {"after": after, "limit": limit})
         return [PlainNote(*row) for row in rows]
 
     def store_encrypted_notes(self, notes: Mapping[int, Sealed]) -> None:
@@ -150,44 +141,33 @@ class PostgresDeadLetters:
             "owners": [note.owner for note in notes.values()],
             "reasons": [note.text for note in notes.values()],
         }
-        with self._connection() as connection:
-            connection.execute(_SQL["store_encrypted_notes"], arguments)
+        self._run(_SQL["store_encrypted_notes"], arguments)
 
     def unknown_orders(self, order_ids: Sequence[str]) -> Sequence[str]:
         """Return the order IDs that have no events."""
-        with self._connection() as connection:
-            return [row[0] for row in connection.execute(_SQL["unknown_orders"], {"orders": list(order_ids)})]
+        return [row[0] for row in self._run(_SQL["unknown_orders"], {"orders": list(order_ids)})]
 
     @contextmanager
     def transaction(self) -> Iterator["PostgresDeadLetterTransaction"]:
         with self._store.transaction() as transaction:
-            yield PostgresDeadLetterTransaction(transaction, self._key_store)
+            yield PostgresDeadLetterTransaction(self._store, transaction.connection, self._key_store)
 
-    @contextmanager
-    def _connection(self) -> Iterator[Connection]:
+    def _run(self, statement: Query, arguments: Params) -> list[tuple[Any, ...]]:
+        """Run one statement in its own transaction, and return its rows, if it has any."""
         with self._store.transaction() as transaction:
-            yield transaction.connection
+            cursor = transaction.connection.execute(statement, arguments)
+            return cursor.fetchall() if cursor.description else []
 
 
-class PostgresDeadLetterTransaction:
+class PostgresDeadLetterTransaction(PostgresTransaction):
     """Implements `DeadLetterTransaction`."""
 
-    def __init__(self, transaction: PostgresTransaction, key_store: EnvelopeKeyStore | None) -> None:
-        self._transaction = transaction
-        self._connection = transaction.connection
+    def __init__(self, store: PostgresStore, connection: Connection, key_store: EnvelopeKeyStore | None) -> None:
+        super().__init__(store, connection)
         self._key_store = key_store
 
-    def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        return self._transaction.lock(keys, streams)
-
-    def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        return self._transaction.read(streams)
-
-    def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
-        return self._transaction.append(requests, holder=holder)
-
     def get_for_update(self, ids: Sequence[int]) -> Mapping[int, port.DeadLetterRecord]:
-        rows = self._connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
+        rows = self.connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
         return {dead_letter.id: dead_letter for dead_letter in _to_records(self._key_store, rows)}
 
     def resolve(self, notes: Sequence[port.Resolution]) -> None:
@@ -197,7 +177,7 @@ class PostgresDeadLetterTransaction:
             "by": [note.by for note in notes],
             **_note_columns(notes),
         }
-        self._connection.execute(_SQL["resolve"], arguments)
+        self.connection.execute(_SQL["resolve"], arguments)
 
     def copy(self, original: port.DeadLetterRecord, body: bytes, sha256: str, note: port.Resolution) -> int:
         message_id = f"letter-{original.id}-{sha256[:8]}"
@@ -210,7 +190,7 @@ class PostgresDeadLetterTransaction:
             "reason": reason,
             **_encrypt_message(key, body, original.headers),
         }
-        [(added,)] = self._connection.execute(_SQL["copy"], arguments)
+        [(added,)] = self.connection.execute(_SQL["copy"], arguments)
         return int(added)
 
 
@@ -319,8 +299,3 @@ def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> s
         return REDACTED_PLACEHOLDER
     key = keys.get(owner)
     return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
-
-
-def _group(row: Sequence[Any]) -> port.DeadLetterGroup:
-    names = ("group", "place", "cause", "example", "letters", "first_died_at", "died_at")
-    return port.DeadLetterGroup(**dict(zip(names, row, strict=True)))
