@@ -14,7 +14,7 @@ from psycopg import sql
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.migration_lock import connect
+from orderwright.infrastructure.postgres.migrate import connect
 from orderwright.infrastructure.postgres.queries import load
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")

@@ -1,16 +1,27 @@
-"""Applies schema migrations to the PostgreSQL database.
+"""Applies schema migrations to the PostgreSQL database. After a crash, it is safe to run the migrations again.
 
-An advisory lock lets only one process migrate at a time. After a crash, it is safe to run the migrations again.
+An advisory lock lets only one process migrate at a time. The process uses one connection both to hold the lock and to
+run the migrations. If that connection breaks, the process loses the lock and the migrations stop too. The connection
+must go directly to PostgreSQL, because the lock does not work through a transaction-mode connection pooler.
+
+The first migration installs PGMQ, a message queue that runs inside PostgreSQL. It runs a plain SQL script, so it needs
+neither a PostgreSQL extension nor superuser privileges. The script comes from the `pgmq` Python package, whose version
+the kombu messaging library determines. The script cannot upgrade PGMQ. If the database already has PGMQ, Orderwright
+skips the script and records the installed version.
 """
 
+import os
+import socket
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from importlib.resources.abc import Traversable
 from typing import Any, Literal
 
 import psycopg
+import structlog
 from psycopg import sql
 from psycopg.errors import InsufficientPrivilege
 
@@ -19,14 +30,11 @@ from orderwright.application.concurrency.randomness import default_rng
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.diagnostics.schema_defects import RESTORE_ADVICE
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-from orderwright.infrastructure.postgres import pgmq_install
+from orderwright.infrastructure.postgres.database import validate_dsn
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
-from orderwright.infrastructure.postgres.migration_lock import (
-    MigrationsBusy,
-    connect,
-    migration_lock,
-    oldest_transaction,
-)
+from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, session_pid
+
+log = structlog.get_logger()
 
 Connection = psycopg.Connection[Any]
 Progress = Callable[[str], None]
@@ -54,6 +62,27 @@ RECORD_MIGRATION = """
     VALUES (%(version)s, %(name)s, %(checksum)s, make_interval(secs => %(duration_s)s))
     ON CONFLICT (version) DO UPDATE
     SET name = excluded.name, checksum = excluded.checksum, applied_at = now(), duration = excluded.duration"""
+
+LOCK_KEY = 0x6F77_6D69_6772  # "owmigr"
+IDLE_TIMEOUT = "60s"
+MIN_SERVER_VERSION = 140_000
+LOCK_HOLDER_QUERY = """
+    SELECT concat_ws(', ', activity.application_name, 'server process ' || activity.pid,
+                     'since ' || to_char(activity.backend_start, 'YYYY-MM-DD HH24:MI:SSOF'))
+    FROM pg_locks AS lock
+    JOIN pg_stat_activity AS activity USING (pid)
+    WHERE lock.locktype = 'advisory' AND lock.granted AND lock.objsubid = 1
+      AND lock.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+      AND (lock.classid::bigint << 32) | lock.objid::bigint = %s"""
+OLDEST_TRANSACTION_QUERY = """
+    SELECT format('the oldest transaction is that of %%s (server process %%s), open for %%s s',
+                  coalesce(nullif(activity.application_name, ''), activity.usename, 'a client'), activity.pid,
+                  round(extract(epoch FROM clock_timestamp() - activity.xact_start)))
+    FROM pg_stat_activity AS activity
+    WHERE activity.xact_start IS NOT NULL AND activity.pid <> pg_backend_pid()
+      AND activity.datname = current_database()
+    ORDER BY activity.xact_start
+    LIMIT 1"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,7 +148,7 @@ def up(
         _check_compatible(_applied(connection), migrations)
         pending = _pending(connection, migrations)
         connection.execute(sql.SQL("SET statement_timeout = {}").format(STATEMENT_TIMEOUT))
-        done = [_install_pgmq(connection)] if PGMQ_VERSION in pending else []
+        done = [_apply_pgmq(connection)] if PGMQ_VERSION in pending else []
         for name in done:
             on_progress(name)
         for migration in migrations:
@@ -151,6 +180,66 @@ def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> No
         time.sleep(backoff.next_delay())
 
 
+class MigrationsBusy(Transient):
+    """Another session holds a lock that the migration needs. Retry later."""
+
+
+@contextmanager
+def connect(dsn: str) -> Iterator[Connection]:
+    """Open a direct connection with timeouts and an application name that identifies this process."""
+    with _open(dsn) as connection:
+        if connection.info.server_version < MIN_SERVER_VERSION:
+            raise Misconfigured(
+                f"The server is PostgreSQL {connection.info.server_version // 10_000}: Orderwright needs 14 or newer."
+            )
+        try:
+            yield connection
+        except psycopg.OperationalError as error:
+            raise StoreUnavailable(f"the database connection was lost ({type(error).__name__})") from error
+
+
+@contextmanager
+def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None]:
+    """Hold the migration lock. Polls for it, because a blocked statement would stall CREATE INDEX CONCURRENTLY."""
+    if connection.execute("SELECT pg_backend_pid()").fetchone() != (session_pid(connection),):
+        raise Misconfigured(
+            "The database is behind a connection pooler: migrations need a dedicated session. Set direct_url "
+            "to a URL that bypasses the pooler. If your URL already gives each connection its own session, as "
+            "Neon's direct endpoint does, skip this check by adding "
+            "options=-corderwright.dedicated_session%3Don to the URL."
+        )
+    for setting in ("idle_session_timeout", "idle_in_transaction_session_timeout"):
+        connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE_TIMEOUT])
+    deadline = time.monotonic() + timeout_s
+    while connection.execute("SELECT pg_try_advisory_lock(%s)", [LOCK_KEY]).fetchone() != (True,):
+        if time.monotonic() > deadline:
+            raise MigrationsBusy(
+                f"another migration has been running for {timeout_s:.0f} s: {_lock_holder(connection)}"
+            )
+        time.sleep(0.1)
+    try:
+        yield
+    finally:
+        with suppress(psycopg.Error):  # the server releases the lock if the session was lost
+            if connection.execute("SELECT pg_advisory_unlock(%s)", [LOCK_KEY]).fetchone() != (True,):
+                log.error("the migration lock was lost before it was released")
+
+
+def install_pgmq(connection: Connection) -> str:
+    """Install PGMQ in the caller's transaction if it is missing. Return a description for the migrations table."""
+    if not _has_pgmq(connection):
+        from pgmq.install import get_embedded_install_sql, get_embedded_sql_version
+
+        connection.execute(get_embedded_install_sql().encode())
+        return f"pgmq {get_embedded_sql_version()}"
+    extension = connection.execute("SELECT extversion FROM pg_extension WHERE extname = 'pgmq'").fetchone()
+    return f"pgmq {extension[0]} (extension)" if extension else "pgmq (found)"
+
+
+def _has_pgmq(connection: Connection) -> bool:
+    return connection.execute("SELECT to_regnamespace('pgmq') IS NOT NULL").fetchone() == (True,)
+
+
 def _applied(connection: Connection) -> dict[int, _Applied]:
     if connection.execute("SELECT to_regclass('orderwright_migrations') IS NULL").fetchone() == (True,):
         return {}
@@ -162,7 +251,7 @@ def _applied(connection: Connection) -> dict[int, _Applied]:
 
 def _pending(connection: Connection, migrations: list[Migration]) -> dict[int, str]:
     applied = _applied(connection)
-    pending = {} if pgmq_install.is_installed(connection) and PGMQ_VERSION in applied else {PGMQ_VERSION: "pgmq"}
+    pending = {} if _has_pgmq(connection) and PGMQ_VERSION in applied else {PGMQ_VERSION: "pgmq"}
     return pending | {m.version: m.name for m in migrations if m.version not in applied}
 
 
@@ -188,11 +277,11 @@ def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migratio
             )
 
 
-def _install_pgmq(connection: Connection) -> str:
+def _apply_pgmq(connection: Connection) -> str:
     started = time.monotonic()
     try:
         with connection.transaction():
-            name = pgmq_install.install(connection)
+            name = install_pgmq(connection)
             _record(connection, version=PGMQ_VERSION, name=name, checksum="", started=started)
     except psycopg.ProgrammingError as error:
         raise _failure("The installation of PGMQ", error) from error
@@ -213,7 +302,7 @@ def _apply_with_retries(connection: Connection, migration: Migration, *, retry_f
             if time.monotonic() > deadline:
                 raise MigrationsBusy(
                     f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; "
-                    f"{oldest_transaction(connection)}"
+                    f"{_oldest_transaction(connection)}"
                 ) from error
             time.sleep(default_rng.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
         except psycopg.OperationalError as error:
@@ -241,3 +330,24 @@ def _apply(connection: Connection, migration: Migration) -> None:
 def _record(connection: Connection, version: int, name: str, checksum: str, started: float) -> None:
     arguments = {"version": version, "name": name, "checksum": checksum, "duration_s": time.monotonic() - started}
     connection.execute(RECORD_MIGRATION, arguments)
+
+
+def _open(dsn: str) -> Connection:
+    try:
+        name = f"orderwright migrate on {socket.gethostname()} pid {os.getpid()}"
+        defaults = {"connect_timeout": "3", "tcp_user_timeout": "5000", "application_name": name}
+        connection = Primary.connect(build_dsn(validate_dsn(dsn), defaults), autocommit=True, prepare_threshold=None)
+        register_connection(connection, dsn)
+        return connection
+    except psycopg.OperationalError as error:
+        raise StoreUnavailable(f"the database does not answer: {error}") from error
+
+
+def _lock_holder(connection: Connection) -> str:
+    row = connection.execute(LOCK_HOLDER_QUERY, [LOCK_KEY]).fetchone()
+    return "it has just ended" if row is None else str(row[0])
+
+
+def _oldest_transaction(connection: Connection) -> str:
+    row = connection.execute(OLDEST_TRANSACTION_QUERY, []).fetchone()
+    return "no blocking transaction was found" if row is None else str(row[0])

@@ -20,7 +20,7 @@ from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.consumer import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.postgres import pgmq_install
+from orderwright.infrastructure.postgres.migrate import install_pgmq
 from orderwright.infrastructure.sockets.self_pipe import Waker
 from tests.kit.contracts.broker import BrokerContract
 from tests.kit.contracts.inbox import TIMEOUT_S, Inbox, receiving
@@ -295,7 +295,7 @@ def _drop(*_: object) -> None:
 def _broker_on(server: EmbeddedPostgres) -> Broker:
     dsn = server.start().dsn
     with psycopg.connect(dsn) as connection:
-        pgmq_install.install(connection)
+        install_pgmq(connection)
     return connect(BrokerSettings(url="pgmq://", dsn=dsn, io_timeout_s=2.0))
 
 

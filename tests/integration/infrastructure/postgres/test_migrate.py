@@ -10,7 +10,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.postgres import migrate
-from orderwright.infrastructure.postgres.migration_lock import LOCK_KEY, MigrationsBusy, connect
+from orderwright.infrastructure.postgres.migrate import LOCK_KEY, MigrationsBusy, connect
 from tests.integration.infrastructure.postgres.migrator import start_migrator
 from tests.kit.waiting import await_that
 
