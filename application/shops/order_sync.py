@@ -11,7 +11,7 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition
 from orderwright.application.imports.order_conversion import ImportOptions
 from orderwright.application.orders.commands import ReleaseOrder
-from orderwright.application.shops import details, lines, refunds, restocks, restored_orders, shipments
+from orderwright.application.shops import details, lines, refunds, restored_orders, shipments
 from orderwright.application.shops.api import OrderSnapshot, ParcelReport
 from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
@@ -188,7 +188,7 @@ class SyncShopOrder(OrderCommand):
             hold_reason = f"{order.status} in the shop, although a part of it has shipped"
         elif order.status in ENDED:
             _cancel_unshipped(draft, order)
-        restocks.follow_restocks(draft, order)
+        refunds.follow_restocks(draft, order)
         refunds.follow_payment(draft, order)
         if not (hold_reason and can_still_ship(draft.view)):  # a refund waits for the lines that may explain it
             refunds.record_refunds(draft, order)

@@ -3,8 +3,15 @@
 The *debt* is what the shop owes for cancelled goods and approved refunds. Its stored name is `outside`, because the
 customer paid outside the gateway. `itemized` is the part of the shop's refunds that names lines or shipping, and
 `explained` the part that repaid debt. A read's `surplus` is what the customer overpaid before the import.
+
+A refund that restocks shipped units opens a return. It adds no stock here, because the shop's refund form restocks by
+default, also if the goods are lost or still with the customer. The return is on the needs-attention list until staff
+receive or cancel it.
 """
 
+from collections import Counter
+
+from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import ACTIVE, unreported_units
@@ -12,9 +19,10 @@ from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
-from orderwright.domain.process.core.shop_connection import ENDED, ShopRefundRecorded
+from orderwright.domain.process.core.shop_connection import ENDED, ShopLine, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.values import Money, by_line
@@ -88,6 +96,36 @@ def settle_debt(draft: Draft, amount: int) -> None:
     if settled.amount:
         context = draft.context
         draft.record(MoneyOwedSettled(debt="outside", amount=settled, by=context.actor, note="", at=context.now))
+
+
+def follow_restocks(draft: Draft, order: OrderSnapshot) -> None:
+    """Open one return for the shipped units that were restocked since the last read, and are in no return yet."""
+    if not order.restocked:
+        return
+    restocked_before = Counter({line.id: line.quantity for line in draft.last_read.restocked})
+    shipped = draft.shipped()
+    unreported = unreported_units(draft, order)
+    returnable = draft.by_shop_line(eligibility.units_of(draft.view, eligibility.returnable_units(draft.view)))
+    to_return = Counter[int]()
+    restocked_now = []
+    for line in order.lines:
+        restocked = order.restocked.get(line.id, 0)
+        if not restocked:
+            continue
+        restocked_now.append(ShopLine(id=line.id, sku=line.sku, quantity=restocked))
+        returnable_by_number = returnable.get(line.id, Counter())
+        taken_back = restocked
+        if line.refunded:  # the platform does not say which units it refunded, so unshipped units count first
+            taken_back = shipped[line.id] - unreported[line.id] - (line.quantity - line.refunded)
+        in_returns = shipped[line.id] - returnable_by_number.total()
+        count = min(restocked - restocked_before[line.id], taken_back - in_returns)
+        if count > 0:
+            to_return.update(list(returnable_by_number.elements())[:count])
+    draft.update_read(restocked=tuple(restocked_now))
+    if to_return:
+        refusal = draft.run(CreateReturn, lines=dict(to_return), override_window=True)
+        if refusal:
+            draft.conflict(f"shipped units were restocked in the shop, but {refusal.reason}")
 
 
 def _check_deleted_refunds(draft: Draft, order: OrderSnapshot) -> None:
