@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from orderwright.application.intake.accept import TraceSubmissions
     from orderwright.application.ports.alerts import AlertMailer, DailyStats
     from orderwright.infrastructure.monitoring.tracing import OtlpTracer
-    from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
+    from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 
 log = structlog.get_logger()
 
@@ -109,18 +109,18 @@ class Alerts(DatabaseBackedFactory):
 
     def state_store(self) -> "PostgresAlertState":
         """Return the store that records which alerts were sent."""
-        from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
+        from orderwright.infrastructure.postgres.alerts import PostgresAlertState
 
         return PostgresAlertState(self._storage.dsn())
 
     def daily_stats(self, since: datetime, until: datetime) -> "DailyStats":
         """Return order and payment statistics for the period."""
-        from orderwright.infrastructure.postgres.daily_stats import read_daily_stats
+        from orderwright.infrastructure.postgres.alerts import read_daily_stats
 
         return read_daily_stats(self._storage.dsn(), since, until)
 
     def database_directory(self) -> Path | None:
         """Return PostgreSQL's data directory if it is on this host."""
-        from orderwright.infrastructure.postgres.data_directory import find_data_directory
+        from orderwright.infrastructure.postgres.alerts import find_data_directory
 
         return find_data_directory(self._storage.dsn())

@@ -1,14 +1,18 @@
-"""Tests for the daily summary statistics."""
+"""Tests for the daily summary statistics and for locating the PostgreSQL data directory."""
 
+import secrets
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from random import Random
 
 import psycopg
+from psycopg import sql
+from psycopg.conninfo import make_conninfo
 
 from orderwright.application.ports.alerts import DailyStats
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.payment import Captured
-from orderwright.infrastructure.postgres.daily_stats import read_daily_stats
+from orderwright.infrastructure.postgres.alerts import find_data_directory, read_daily_stats
 from tests.kit.event_histories import HistoryGenerator, store_events
 from tests.kit.postgres.projections import catch_up
 
@@ -45,3 +49,15 @@ def test_daily_stats_count_only_events_in_the_period(database: str) -> None:
     assert read_daily_stats(database, now - timedelta(hours=24), now).accepted == 24
     assert read_daily_stats(database, now - timedelta(hours=30), now - timedelta(hours=24)).accepted == 6
     assert read_daily_stats(database, now - timedelta(days=9), now).accepted == 48
+
+
+def test_unprivileged_role_falls_back_to_the_debian_directory(database: str) -> None:
+    name = f"ow_{secrets.token_hex(4)}"
+    with psycopg.connect(database, autocommit=True) as connection:
+        [(directory,)] = connection.execute("SHOW data_directory").fetchall()
+        connection.execute(sql.SQL("CREATE ROLE {} LOGIN PASSWORD {}").format(sql.Identifier(name), sql.Literal(name)))
+        try:
+            assert find_data_directory(database) == Path(directory)
+            assert find_data_directory(make_conninfo(database, user=name, password=name)) == Path("/var/lib/postgresql")
+        finally:
+            connection.execute(sql.SQL("DROP ROLE {}").format(sql.Identifier(name)))

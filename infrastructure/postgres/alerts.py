@@ -1,0 +1,88 @@
+"""The queries of the process that emails alerts and the daily summary to operators. They read no personal data.
+
+One JSON document in PostgreSQL records which alerts have already been emailed. To update the document, a process must
+hold the lease (an expiring lock) for sending alerts. Only one process holds that lease at a time.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from datetime import datetime
+from pathlib import Path
+
+from orderwright.application.ports.alerts import DailyStats, StageBacklog
+from orderwright.application.projections.order_stages import OPEN_STAGES
+from orderwright.infrastructure.postgres.database import Connection, connect, transaction, translate_errors
+from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.tls_warning import is_local_host
+
+_SQL = load("alerts")
+_BATCH_SIZE = 100_000
+_DEBIAN_DEFAULT = Path("/var/lib/postgresql")
+
+
+class PostgresAlertState:
+    """Implements `AlertStateStore`. Connects per call, because there are only a few calls a minute."""
+
+    def __init__(self, dsn: str) -> None:
+        self._dsn = dsn
+
+    def read(self) -> str | None:
+        """Return the JSON document, or None if there is none. Raises `StoreUnavailable`."""
+        with _connect(self._dsn) as connection:
+            row = connection.execute(_SQL["read"]).fetchone()
+        return None if row is None else str(row[0])
+
+    def write(self, notes: str, guard: Callable[[Connection], None]) -> None:
+        """Replace the document. Raises `StoreUnavailable`, or `LeaseLost` from `guard` after a takeover."""
+        with _connect(self._dsn) as connection, transaction(connection):
+            guard(connection)
+            connection.execute(_SQL["write"], {"notes": notes})
+
+
+def read_daily_stats(dsn: str, since: datetime, until: datetime) -> DailyStats:
+    """Return a period's order counts, payment totals and backlog, in bounded batches. Raises `StoreUnavailable`."""
+    orders: Counter[str] = Counter()
+    money: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    with _connect(dsn) as connection:
+        first, last = (_position_before(connection, moment) for moment in (since, until))
+        for after in range(first, last, _BATCH_SIZE):
+            arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
+            for metric, currency, count, amount in connection.execute(_SQL["event_totals"], arguments):
+                orders[metric] += count
+                money[metric][currency] += amount
+        waiting = connection.execute(_SQL["waiting"], {"stages": list(OPEN_STAGES)}).fetchall()
+    return DailyStats(
+        accepted=orders["accepted"],
+        closed=orders["closed"],
+        cancelled=orders["cancelled"],
+        captured=money["captured"],
+        refunded=money["refunded"],
+        waiting=[
+            StageBacklog(stage=stage, orders=count, since=last_activity)
+            for stage, count, last_activity in sorted(waiting, key=lambda row: OPEN_STAGES.index(row[0]))
+        ],
+    )
+
+
+def find_data_directory(dsn: str) -> Path | None:
+    """Return the data directory for disk space checks, or None for a remote server.
+
+    Falls back to Debian's default if the role may not read the setting. Raises `StoreUnavailable`.
+    """
+    with _connect(dsn) as connection:
+        if not is_local_host(connection.info.host):
+            return None
+        row = connection.execute(_SQL["data_directory"]).fetchone()
+    return Path(row[0]) if row else _DEBIAN_DEFAULT
+
+
+@contextmanager
+def _connect(dsn: str) -> Iterator[Connection]:
+    with translate_errors(), connect(dsn, application="orderwright watch") as connection:
+        yield connection
+
+
+def _position_before(connection: Connection, moment: datetime) -> int:
+    [(position,)] = connection.execute(_SQL["position_before"], {"moment": moment}).fetchall()
+    return int(position)
