@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.projections import Projections
     from orderwright.infrastructure.embedded import EmbeddedPostgres
     from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
-    from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
+    from orderwright.infrastructure.postgres.replica import ReplicaRouter
 
 
 class Migrations:
@@ -208,7 +208,7 @@ class Storage:
     @once
     def read_models(self) -> "ReplicaRouter":
         """Return the router for read model queries."""
-        from orderwright.infrastructure.postgres.replica_routing import ReplicaRouter
+        from orderwright.infrastructure.postgres.replica import ReplicaRouter
 
         supplied = list(suppliers_by_sku(warehouse_setups(self._settings)))
         return ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack, supplied)

@@ -1,16 +1,32 @@
-"""Checks whether a streaming replica is fresh enough to serve read model queries.
+"""Chooses the database server for read model queries.
 
-If the replica is unreachable or too far behind, the check raises `StoreUnavailable`, so that the caller can query the
-primary instead.
+Queries normally go to the read replica. They go to the primary if the replica is unconfigured, unreachable or lagging.
 """
 
 import time
-from collections.abc import Sequence
-from contextlib import closing
-from typing import NamedTuple
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
+from threading import Lock
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+import structlog
 
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors, with_timeout
+from orderwright.infrastructure.postgres.database import (
+    Connection,
+    Database,
+    connect,
+    translate_errors,
+    validate_dsn,
+    with_timeout,
+)
+
+if TYPE_CHECKING:
+    from orderwright.application.settings.startup_settings import Settings
+    from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
+
+T = TypeVar("T")
+log = structlog.get_logger()
 
 POLL_INTERVAL_S = 0.02
 _CALL_TIMEOUT_S = 3.0
@@ -21,6 +37,77 @@ _STATE = """SELECT pg_is_in_recovery(), CASE
 _MIN_CHECKPOINT = """SELECT min(coalesce(p.position, 0))
 FROM unnest(%s::text[]) AS m(name)
 LEFT JOIN (SELECT c.model, min(c.position) AS position FROM checkpoints c GROUP BY c.model) AS p ON p.model = m.name"""
+
+
+class ReplicaRouter:
+    """Opens connection pools to the replica and the primary on first use. They close with `exit_stack`."""
+
+    def __init__(self, settings: "Settings", primary: str, exit_stack: ExitStack, supplied: Sequence[str]) -> None:
+        self._supplied = supplied
+        self._settings = settings
+        self._primary = primary
+        self._exit_stack = exit_stack
+        self._lock = Lock()  # concurrent first requests must share their connections
+        self._warned = False
+        self._queries: dict[str, ReadModelQueries] = {}
+        url = settings.replica_url
+        self.replica = validate_dsn(url.get_secret_value(), "replica_url") if url else None
+
+    def query(self, query: Callable[["ReadModelQueries"], T], *, models: Sequence[str], at_least: int = 0) -> T:
+        """Run `query` on the replica once `models` have reached position `at_least`, falling back to the primary.
+
+        Raises `NotCaughtUp` if they do not reach it in time on the primary either.
+        """
+        if self.replica is not None:
+            try:
+                self._require_fresh(self.replica, models, at_least)
+                return query(self.queries(self.replica))
+            except StoreUnavailable as error:
+                if not self._warned:
+                    log.warning("querying the primary instead of the replica", why=str(error))
+                self._warned = True
+        if at_least:
+            with closing(connect(self._primary, application="orderwright position")) as connection:
+                _wait_for_position(connection, models, at_least, self._settings.replica_wait_s)
+        return query(self.on_primary())
+
+    def lag(self) -> tuple[bool, float | None] | None:
+        """Return whether the replica is a standby and its lag in seconds, or None if there is no replica."""
+        return None if self.replica is None else state(self.replica)
+
+    def on_primary(self) -> "ReadModelQueries":
+        """Return the query interface for the primary."""
+        return self.queries(self._primary)
+
+    def queries(self, dsn: str) -> "ReadModelQueries":
+        """Return the query interface for one server."""
+        from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
+
+        with self._lock:
+            if dsn not in self._queries:
+                writable = dsn != self.replica
+                database = Database(dsn, application="orderwright queries", size=2, writable=writable)
+                self._exit_stack.callback(database.close)
+                self._queries[dsn] = ReadModelQueries(database, self._supplied)
+        return self._queries[dsn]
+
+    def _require_fresh(self, dsn: str, models: Sequence[str], at_least: int) -> None:
+        """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`.
+
+        Two checks run on the replica and need no special privileges:
+
+        - Lag is zero if the WAL receiver is running and all received WAL is replayed; otherwise it is the age of the
+          last replayed commit. A dead connection can go unnoticed for up to `wal_receiver_timeout`.
+        - For read-your-writes consistency, the replica's checkpoints must have reached the position of the caller's
+          write.
+
+        Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
+        """
+        with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
+            status = _state(connection)
+            if status.lag_s is None or status.lag_s > self._settings.replica_lag_s:
+                raise NotCaughtUp(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
+            _wait_for_position(connection, models, at_least, self._settings.replica_wait_s)
 
 
 class NotCaughtUp(StoreUnavailable):
@@ -38,30 +125,6 @@ def state(dsn: str) -> ReplicaState:
     """Return the replication status. Raises `StoreUnavailable`."""
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
         return _state(connection)
-
-
-def require(dsn: str, *, lag_s: float, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`.
-
-    Two checks run on the replica and need no special privileges:
-
-    - Lag is zero if the WAL receiver is running and all received WAL is replayed; otherwise it is the age of the last
-      replayed commit. A dead connection can go unnoticed for up to `wal_receiver_timeout`.
-    - For read-your-writes consistency, the replica's checkpoints must have reached the position of the caller's write.
-
-    Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
-    """
-    with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
-        status = _state(connection)
-        if status.lag_s is None or status.lag_s > lag_s:
-            raise NotCaughtUp(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
-        _wait_for_position(connection, models, at_least, wait_s)
-
-
-def await_position(dsn: str, *, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    """Wait until the primary's read models reach a position. Raises `NotCaughtUp`."""
-    with closing(connect(dsn, application="orderwright position")) as connection:
-        _wait_for_position(connection, models, at_least, wait_s)
 
 
 def _state(connection: Connection) -> ReplicaState:
