@@ -19,8 +19,7 @@ from orderwright.infrastructure.postgres.projections.builtin_projections import 
 from orderwright.infrastructure.postgres.projections.diff import TableDiff, diff
 from orderwright.infrastructure.postgres.projections.install import drop, install
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
-from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume
-from orderwright.infrastructure.postgres.projections.table_swap import RolledBack, rollback
+from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume, RolledBack, rollback
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.projector.replay import Replay
 

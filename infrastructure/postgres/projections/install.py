@@ -41,11 +41,7 @@ def require_free_names(connection: Connection, model: Projection) -> None:
 
 def drop(dsn: str, name: str, *, keep_live: bool) -> None:
     """Drop a projection's `build` and `previous` tables and, unless `keep_live`, its live tables and checkpoint."""
-    with (
-        translate_ddl_errors(),
-        replay_session(dsn) as connection,
-        connection.transaction(),
-    ):
+    with translate_ddl_errors(), replay_session(dsn) as connection, connection.transaction():
         versions.reserve(connection, name)
         for slot in versions.SCHEMAS:
             versions.discard(connection, name, slot)

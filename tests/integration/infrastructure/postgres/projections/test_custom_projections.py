@@ -21,7 +21,7 @@ from orderwright.infrastructure.postgres.projections import (
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
 from orderwright.infrastructure.postgres.projections.diff import diff
 from orderwright.infrastructure.postgres.projections.install import install
-from orderwright.infrastructure.postgres.projections.table_swap import rollback
+from orderwright.infrastructure.postgres.projections.rebuild import rollback
 from orderwright.testing import make_event
 from orderwright.workers.projector.replay import Replay
 from tests.kit.docs.command_runner import command_runner
