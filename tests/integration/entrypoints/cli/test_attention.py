@@ -8,7 +8,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import SettledElsewhere
 from orderwright.domain.process.core.jobs import Step
-from orderwright.infrastructure.postgres.projections.verify import verify
+from orderwright.infrastructure.postgres.projections.comparison import verify
 from tests.kit.paths import ROOT
 from tests.kit.postgres.projections import catch_up
 

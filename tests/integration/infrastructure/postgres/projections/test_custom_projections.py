@@ -19,7 +19,7 @@ from orderwright.infrastructure.postgres.projections import (
     verify,
 )
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
-from orderwright.infrastructure.postgres.projections.diff import diff
+from orderwright.infrastructure.postgres.projections.comparison import diff
 from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
 from orderwright.testing import make_event
