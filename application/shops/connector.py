@@ -20,7 +20,7 @@ from orderwright.application.shops.api import ChangePage
 from orderwright.application.shops.calls import ShopCalls
 from orderwright.application.shops.order_queue import OrderQueue
 from orderwright.application.shops.pass_report import Entry
-from orderwright.application.shops.stock_publisher import StockPublisher
+from orderwright.application.shops.stock import StockPublisher
 from orderwright.domain.errors import BreakerOpen, CommandRefused, OrderwrightError, StoreUnavailable
 from orderwright.domain.streams import require_order_id
 

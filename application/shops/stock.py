@@ -1,4 +1,4 @@
-"""Calculate the stock that a shop may offer.
+"""Calculate the stock that a shop may offer, and publish it to the shop.
 
 The units on sale are those on hand, less all units that orders from any source still need, less the units that shops
 have reserved for orders which Orderwright has not taken, less the safety stock.
@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from functools import partial
 from typing import NamedTuple
 
 from orderwright.application.bundles.stock import complete_bundles
@@ -15,12 +16,21 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.batch_processor import TransactionalStore
 from orderwright.application.engine.job_queue_repair import PAGE, read_views
 from orderwright.application.engine.stock_cache import StockCache
-from orderwright.application.ports.shop_store import ShopOrderRow
+from orderwright.application.leases.manager import Lease
+from orderwright.application.ports.shop_store import ShopOrderRow, ShopStore
+from orderwright.application.settings.shop_settings import ShopSettings
 from orderwright.application.shops.api import Product
+from orderwright.application.shops.calls import ShopCalls
+from orderwright.application.shops.pass_report import Entry
 from orderwright.domain.bundles import Component, Recipe
+from orderwright.domain.errors import Poison, Transient
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.stock import Stock
 from orderwright.domain.streams import split_fulfillment_id, stock_stream, warehouse_and_sku
+
+BATCH = 100
+Products = Sequence[Product] | Transient | Poison
+"""The shop's catalog, or why it could not be read. Orders are synchronized regardless."""
 
 
 class _Demand(NamedTuple):
@@ -141,6 +151,73 @@ def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Cou
         if name == shop:
             included.update(row.included)
     return uncounted, included
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StockPublisher:
+    name: str
+    settings: ShopSettings
+    calls: ShopCalls
+    saleable: SaleableStock
+    store: ShopStore
+
+    def read(self) -> Products:
+        try:
+            return list(self.calls.stream(self.calls.api.products(), size=BATCH))
+        except (Transient, Poison) as error:
+            return error
+
+    def preview(self, products: Products, rows: Iterable[tuple[str, ShopOrderRow]]) -> Iterator[Entry]:
+        if isinstance(products, Exception):
+            yield Entry("stock", "problem", f"cannot read the shop's stock: {products}")
+            return
+        suffix = "" if self.settings.publish_stock else ", once publish_stock is on"
+        for product, quantity in self._changes(products, rows):
+            yield Entry(product.sku, "stock", f"{product.quantity} to {quantity}{suffix}")
+
+    def publish(self, products: Products, lease: Lease) -> Iterator[Entry]:
+        """Write changed quantities. Only lower them while a change is unread or a parcel report is pending."""
+        errors = []
+        if isinstance(products, Exception):
+            errors.append(f"cannot read the shop's stock: {products}")
+        else:
+            may_raise = not self.store.has_unread(self.name)
+            changes = []
+            for product, quantity in self._changes(products, self.store.units()):
+                if may_raise or quantity < (product.quantity or 0):
+                    changes.append((product, quantity))
+                else:
+                    yield Entry(product.sku, "stock later", "not raised while an order is not synchronized")
+            yield from self._write(changes, errors, lease)
+        self.store.save_stock_error(self.name, "; ".join(errors[:3]))
+        yield from (Entry("stock", "problem", error) for error in errors)
+
+    def _changes(
+        self, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]]
+    ) -> Iterator[tuple[Product, int]]:
+        """Yield each product whose figure in the shop is wrong, with the figure that the shop should have."""
+        uncounted, included = shop_units(rows, self.name)
+        publishable = self.saleable.classify(products).publishable
+        for product, on_sale in self.saleable.quantities(publishable, uncounted, self.settings.safety_stock):
+            quantity = on_sale + included[product.sku]  # the shop subtracts these reserved units itself
+            if quantity != product.quantity:
+                yield product, quantity
+
+    def _write(self, changes: Sequence[tuple[Product, int]], errors: list[str], lease: Lease) -> Iterator[Entry]:
+        for batch in batches(changes, BATCH):
+            lease.check()
+            try:
+                results = self.calls.call(partial(self.calls.api.set_stock, batch))
+            except (Transient, Poison) as error:
+                errors.append(f"cannot write the shop's stock: {error}")
+                return
+            for (product, quantity), result in zip(batch, results, strict=True):
+                if isinstance(result, Exception):
+                    errors.append(f"cannot write the stock of {product.sku}: {result}")
+                elif result == "written":
+                    yield Entry(product.sku, "stock", f"{product.quantity} to {quantity}")
+                else:
+                    yield Entry(product.sku, "stock later", "it changed in the shop during this pass")
 
 
 def _free(levels: Sequence[Stock], demand: Mapping[str, _Demand]) -> int:

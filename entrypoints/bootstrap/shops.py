@@ -24,8 +24,7 @@ from orderwright.application.shops.connector import ShopConnector
 from orderwright.application.shops.counter_sales import CounterSales
 from orderwright.application.shops.order_queue import OrderQueue
 from orderwright.application.shops.orders import ShopOrders
-from orderwright.application.shops.stock import SaleableStock
-from orderwright.application.shops.stock_publisher import StockPublisher
+from orderwright.application.shops.stock import SaleableStock, StockPublisher
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import encode_id
 from orderwright.entrypoints.bootstrap import processes
