@@ -20,9 +20,8 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.core.warehouse_selection import suppliers_by_sku
 from orderwright.entrypoints.bootstrap.process_config import policy, warehouse_setups
-from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore, NullKeyTable
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
 from orderwright.infrastructure.postgres import grants, migrate, schema_check
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
 from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn

@@ -275,6 +275,32 @@ class KeyDrafts:
         return replace(self.rows[index], emails=emails, name_hashes=self.name_hashes[index])
 
 
+class NullKeyTable:
+    """A key table without keys, so nothing can be decrypted. A process uses it if it may not read the real table."""
+
+    def find(self, _lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
+        return {}
+
+    def find_with_orders(self, _lookups: Sequence[bytes], _ids: Sequence[str]) -> tuple[Mapping[bytes, KeyRow], None]:
+        return {}, None
+
+    def add(self, _rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
+        return {}
+
+    def read(self, _owners: Sequence[str]) -> Mapping[str, KeyRow]:
+        return {}
+
+    def add_emails(self, _emails: Mapping[str, bytes]) -> None: ...
+
+    def by_email(self, _email: bytes) -> list[str]:
+        return []
+
+    def add_names(self, _hashes: Mapping[str, Collection[int]]) -> None: ...
+
+    def by_name(self, _either: Collection[int], _other: Collection[int], _limit: int) -> list[str]:
+        return []
+
+
 @dataclass(slots=True, kw_only=True)
 class _KeyCache:
     """Keys by owner. Each was read from the database after `read_at`, so the whole cache expires at once."""
