@@ -151,7 +151,7 @@ def test_session_locks_are_used_only_on_dedicated_connections() -> None:
     files = {path.name for path in sources if re.search(r"pg_(try_)?advisory_lock", path.read_text(encoding="utf-8"))}
     assert files == {
         "job_queue.sql",  # the liveness lock
-        "migration_lock.py",
+        "migrate.py",  # the migration lock
         "projections.sql",  # a rebuild
         "pgmq_transport.py",  # the consumer of a reply queue
     }
