@@ -5,18 +5,18 @@ hold the lease (an expiring lock) for sending alerts. Only one process holds tha
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 
 from orderwright.application.ports.alerts import DailyStats, StageBacklog
 from orderwright.application.projections.order_stages import OPEN_STAGES
-from orderwright.infrastructure.postgres.database import Connection, connect, transaction, translate_errors
+from orderwright.infrastructure.postgres.database import Connection, open_session, transaction
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.tls_warning import is_local_host
 
 _SQL = load("alerts")
+_APPLICATION_NAME = "orderwright watch"
 _BATCH_SIZE = 100_000
 _DEBIAN_DEFAULT = Path("/var/lib/postgresql")
 
@@ -29,13 +29,13 @@ class PostgresAlertState:
 
     def read(self) -> str | None:
         """Return the JSON document, or None if there is none. Raises `StoreUnavailable`."""
-        with _connect(self._dsn) as connection:
+        with open_session(self._dsn, application=_APPLICATION_NAME) as connection:
             row = connection.execute(_SQL["read"]).fetchone()
         return None if row is None else str(row[0])
 
     def write(self, notes: str, guard: Callable[[Connection], None]) -> None:
         """Replace the document. Raises `StoreUnavailable`, or `LeaseLost` from `guard` after a takeover."""
-        with _connect(self._dsn) as connection, transaction(connection):
+        with open_session(self._dsn, application=_APPLICATION_NAME) as connection, transaction(connection):
             guard(connection)
             connection.execute(_SQL["write"], {"notes": notes})
 
@@ -44,7 +44,7 @@ def read_daily_stats(dsn: str, since: datetime, until: datetime) -> DailyStats:
     """Return a period's order counts, payment totals and backlog, in bounded batches. Raises `StoreUnavailable`."""
     orders: Counter[str] = Counter()
     money: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    with _connect(dsn) as connection:
+    with open_session(dsn, application=_APPLICATION_NAME) as connection:
         first, last = (_position_before(connection, moment) for moment in (since, until))
         for after in range(first, last, _BATCH_SIZE):
             arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
@@ -70,17 +70,11 @@ def find_data_directory(dsn: str) -> Path | None:
 
     Falls back to Debian's default if the role may not read the setting. Raises `StoreUnavailable`.
     """
-    with _connect(dsn) as connection:
+    with open_session(dsn, application=_APPLICATION_NAME) as connection:
         if not is_local_host(connection.info.host):
             return None
         row = connection.execute(_SQL["data_directory"]).fetchone()
     return Path(row[0]) if row else _DEBIAN_DEFAULT
-
-
-@contextmanager
-def _connect(dsn: str) -> Iterator[Connection]:
-    with translate_errors(), connect(dsn, application="orderwright watch") as connection:
-        yield connection
 
 
 def _position_before(connection: Connection, moment: datetime) -> int:

@@ -99,6 +99,13 @@ def connect(dsn: str, *, application: str, writable: bool = True, **session: str
     return connection
 
 
+@contextmanager
+def open_session(dsn: str, *, application: str, writable: bool = True, **session: str) -> Iterator[Connection]:
+    """Like `connect`, but translate the errors of the block and close the connection afterwards."""
+    with translate_errors(), connect(dsn, application=application, writable=writable, **session) as connection:
+        yield connection
+
+
 def configure_session(connection: Connection, session: Mapping[str, str], *, primary_dsn: str | None = None) -> None:
     """Apply the session settings that the DSN does not set itself, unless the connection goes through a pooler.
 
@@ -165,7 +172,7 @@ def same_database(first: str, second: str) -> bool | None:
 
 
 def _identity(dsn: str) -> tuple[Any, ...] | None:
-    with translate_errors(), connect(dsn, application="orderwright start") as connection:
+    with open_session(dsn, application="orderwright start") as connection:
         try:
             return connection.execute(_IDENTITY).fetchone()
         except pg.InsufficientPrivilege:

@@ -8,7 +8,7 @@ from datetime import timedelta
 from enum import Enum, auto
 
 from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
+from orderwright.infrastructure.postgres.database import Connection, open_session
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("fencing_tokens")
@@ -39,7 +39,7 @@ class FencingTokens:
     def raise_to(self, name: str, epoch: int) -> Fence:
         """Block writes with tokens older than `epoch`, which must be higher than the stored token."""
         arguments = {"name": name, "epoch": epoch}
-        with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
+        with open_session(self._dsn, application="orderwright fences") as connection:
             connection.execute(_SQL["begin"], arguments)
             accepted: bool | None = connection.execute(_SQL["raise"], arguments).fetchall()[0][0]
         if accepted is None:
@@ -55,7 +55,7 @@ class FencingTokens:
         return self._value("highest")
 
     def _value(self, name: str) -> int:
-        with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
+        with open_session(self._dsn, application="orderwright fences") as connection:
             [(value,)] = connection.execute(_SQL[name], {}).fetchall()
         return int(value)
 

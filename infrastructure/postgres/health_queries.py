@@ -6,13 +6,7 @@ from typing import Any
 from orderwright.application.ports import health_queries as port
 from orderwright.application.projections.order_stages import OPEN_STAGES
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.infrastructure.postgres.database import (
-    column_arrays,
-    connect,
-    is_pooled,
-    translate_errors,
-    with_timeout,
-)
+from orderwright.infrastructure.postgres.database import column_arrays, is_pooled, open_session, with_timeout
 from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.migration_files import newest_migration
@@ -34,7 +28,7 @@ class HealthQueries:
 
     def is_pooled(self) -> bool:
         """Return whether the database is behind a connection pooler."""
-        with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
+        with open_session(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
     def job_counts(self, unblocked: Sequence[Step] = tuple(Step)) -> port.JobCounts:
@@ -138,8 +132,7 @@ class HealthQueries:
 
     def _rows(self, name: str, arguments: dict[str, Any] | None = None) -> list[tuple[Any, ...]]:
         with (
-            translate_errors(),
-            connect(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
+            open_session(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
             with_timeout(connection, DEADLINE_S),
         ):
             return connection.execute(_SQL[name], arguments or {}).fetchall()

@@ -11,7 +11,7 @@ from typing import Any
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
+from orderwright.infrastructure.postgres.database import Connection, open_session
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
@@ -99,7 +99,7 @@ class PostgresLeases:
         return lock
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
-        with translate_errors(), connect(self._dsn, application="orderwright leases") as connection:
+        with open_session(self._dsn, application="orderwright leases") as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
 
 

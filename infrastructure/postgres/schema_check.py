@@ -45,8 +45,7 @@ def defects(dsn: str) -> list[SchemaDefect]:
     expected = _expected()
     tables = [item.name for item in expected if item.kind == "table"]
     with (
-        database.translate_errors(),
-        database.connect(dsn, application="orderwright schema check", writable=False) as connection,
+        database.open_session(dsn, application="orderwright schema check", writable=False) as connection,
         database.with_timeout(connection, _TIMEOUT_S),
     ):
         return [*_compare(expected, read_objects(connection, tables)), *_missing_projection_tables(connection, tables)]
