@@ -4,7 +4,7 @@ An advisory lock lets only one process migrate at a time. The process uses one c
 run the migrations. If that connection breaks, the process loses the lock and the migrations stop too. The connection
 must go directly to PostgreSQL, because the lock does not work through a transaction-mode connection pooler.
 
-The first migration installs PGMQ, a message queue that runs inside PostgreSQL. It runs a plain SQL script, so it needs
+The runner first installs PGMQ, a message queue that runs inside PostgreSQL. It runs a plain SQL script, so it needs
 neither a PostgreSQL extension nor superuser privileges. The script comes from the `pgmq` Python package, whose version
 the kombu messaging library determines. The script cannot upgrade PGMQ. If the database already has PGMQ, Orderwright
 skips the script and records the installed version.

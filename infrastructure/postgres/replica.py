@@ -39,6 +39,17 @@ FROM unnest(%s::text[]) AS m(name)
 LEFT JOIN (SELECT c.model, min(c.position) AS position FROM checkpoints c GROUP BY c.model) AS p ON p.model = m.name"""
 
 
+class NotCaughtUp(StoreUnavailable):
+    """The server has not yet caught up with the data that the caller needs."""
+
+
+class ReplicaState(NamedTuple):
+    """Replication status. `lag_s` is None if nothing has been replayed yet."""
+
+    is_standby: bool
+    lag_s: float | None
+
+
 class ReplicaRouter:
     """Opens connection pools to the replica and the primary on first use. They close with `exit_stack`."""
 
@@ -108,17 +119,6 @@ class ReplicaRouter:
             if status.lag_s is None or status.lag_s > self._settings.replica_lag_s:
                 raise NotCaughtUp(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
             _wait_for_position(connection, models, at_least, self._settings.replica_wait_s)
-
-
-class NotCaughtUp(StoreUnavailable):
-    """The server has not yet caught up with the data that the caller needs."""
-
-
-class ReplicaState(NamedTuple):
-    """Replication status. `lag_s` is None if nothing has been replayed yet."""
-
-    is_standby: bool
-    lag_s: float | None
 
 
 def state(dsn: str) -> ReplicaState:

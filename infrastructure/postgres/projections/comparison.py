@@ -18,21 +18,11 @@ from orderwright.application.projections.projection import Projection
 from orderwright.application.projections.query_interface import Difference
 from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections import checkpoints, versions
+from orderwright.infrastructure.postgres.projections import checkpoints, session, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.rebuild import open_build
-from orderwright.infrastructure.postgres.projections.session import (
-    connect_dedicated,
-    garbage_collector_paused,
-    replay_session,
-)
-from orderwright.infrastructure.postgres.projections.shadow_tables import (
-    BUILD_SCHEMA,
-    TEMP_SCHEMA,
-    ShadowTables,
-    prepend_search_path,
-)
+from orderwright.infrastructure.postgres.projections.shadow_tables import ShadowTables
 from orderwright.infrastructure.postgres.projections.table_ddl import translate_ddl_errors
 
 _UNMATCHED_ROWS = """
@@ -60,18 +50,17 @@ def verify(
 ) -> list[Difference]:
     """Return up to `limit` differences per table and side. An empty list means that the read models are correct."""
     differences: list[Difference] = []
-    with connect_dedicated(dsn, application="orderwright verify") as connection, translate_errors():
-        prepend_search_path(connection, TEMP_SCHEMA)
+    with session.connect_dedicated(dsn, application="orderwright verify") as connection, translate_errors():
+        shadow_tables.prepend_search_path(connection, shadow_tables.TEMP_SCHEMA)
         for model in read_models(names):
             if reason := versions.mismatch(model, versions.live(connection, model).version):
                 raise Misconfigured(reason)
-            shadow = ShadowTables(connection, model, schema=TEMP_SCHEMA)
+            shadow = ShadowTables(connection, model, schema=shadow_tables.TEMP_SCHEMA)
             shadow.create()
             connection.read_only = True
-            with garbage_collector_paused():
-                differences += _verify(
-                    connection, shadow, EventPageReader(size=page, models=[model]), on_progress, limit
-                )
+            pages = EventPageReader(size=page, models=[model])
+            with session.garbage_collector_paused():
+                differences += _verify(connection, shadow, pages, on_progress, limit)
             connection.read_only = None
             shadow.drop()
     return differences
@@ -94,8 +83,8 @@ class TableDiff:
 def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
     """Compare each table of either version, with up to `limit` example rows."""
     pages = EventPageReader(size=10_000, models=[model])
-    with translate_ddl_errors(), replay_session(dsn) as connection:
-        prepend_search_path(connection, BUILD_SCHEMA)
+    with translate_ddl_errors(), session.replay_session(dsn) as connection:
+        shadow_tables.prepend_search_path(connection, shadow_tables.BUILD_SCHEMA)
         build = open_build(connection, model, "required")
         build.fill_to(pages, [min(checkpoints.positions(connection, model.name))])
         with connection.transaction(force_rollback=True):
@@ -165,9 +154,8 @@ def _diff_table(
     limit: int,
 ) -> TableDiff:
     old, new = (version.tables.get(name, {"columns": {}, "key": []}) for version in both)
-    statement = SQL(_DIFF_BY_KEY).format(
-        live=_rows(live, old["key"]), new=_rows(Identifier(BUILD_SCHEMA, name), new["key"])
-    )
+    rebuilt = Identifier(shadow_tables.BUILD_SCHEMA, name)
+    statement = SQL(_DIFF_BY_KEY).format(live=_rows(live, old["key"]), new=_rows(rebuilt, new["key"]))
     arguments = {"ignored": list(old["columns"].keys() ^ new["columns"].keys()), "limit": limit}
     ((added, removed, changed, examples),) = connection.execute(statement, arguments)
     return TableDiff(

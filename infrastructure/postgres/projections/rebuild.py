@@ -22,13 +22,9 @@ from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.projections import checkpoints, shadow_tables, versions
+from orderwright.infrastructure.postgres.projections import checkpoints, event_pages, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
-from orderwright.infrastructure.postgres.projections.event_pages import (
-    EventPageReader,
-    PrefetchingPageReader,
-    page_readers,
-)
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.install import install, require_free_names
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused, replay_session
 from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl, translate_ddl_errors
@@ -80,7 +76,7 @@ class PostgresRebuild:
         self._switch_timeout_s = switch_timeout_s
         self._resume: Resume = resume
         self._build_only = build_only
-        self._pages = page_readers(self._models, size=page)
+        self._pages = event_pages.page_readers(self._models, size=page)
         self._page_size = page
         self._mark = LowWaterMark()
 
@@ -98,7 +94,7 @@ class PostgresRebuild:
             self._resumed_from = {build: build.position for build in self._builds}
             if built_in := [model for model in self._models if model.built_in]:
                 second = connect(self._dsn, application="orderwright replay")
-                reader = PrefetchingPageReader(second, size=self._page_size, models=built_in)
+                reader = event_pages.PrefetchingPageReader(second, size=self._page_size, models=built_in)
                 stack.callback(reader.close)
                 self._pages |= {model.name: reader for model in built_in}
             self._stack = stack.pop_all()
@@ -143,7 +139,7 @@ class PostgresRebuild:
         connection, model = self._connection, build.model
         if build.stop is None and not self._build_only:
             pages = self._pages[model.name]
-            switch(connection, build, versions.of_code(model), pages, timeout_s=self._switch_timeout_s)
+            _switch(connection, build, versions.of_code(model), pages, timeout_s=self._switch_timeout_s)
         table = (build.copy if self._build_only else build.live)(model.tables[0].name)
         count = SQL("SELECT count(*) FROM {}").format(table)
         return Rebuilt(
@@ -198,35 +194,6 @@ class RolledBack:
     caught_up: bool
 
 
-def switch(
-    connection: Connection,
-    shadow: shadow_tables.ShadowTables,
-    version: versions.Version,
-    pages: EventPageReader | None,
-    *,
-    timeout_s: float = 60.0,
-) -> None:
-    """Make the shadow tables live, unless an event stops them. Without `pages`, they do not catch up.
-
-    Each attempt has a short lock timeout, so that queries do not queue behind a blocked ALTER TABLE.
-    """
-    deadline, position = time.monotonic() + timeout_s, shadow.position
-    while True:
-        try:
-            with connection.transaction():
-                _replace_tables(connection, shadow, version, pages)
-        except (pg.LockNotAvailable, pg.DeadlockDetected) as error:
-            shadow.position = position  # the catch-up was rolled back
-            if time.monotonic() > deadline:
-                raise StoreUnavailable(
-                    f"timed out locking {shadow.model.name} to switch to its rebuilt tables; nothing was switched, "
-                    "retry when the database is less busy"
-                ) from error
-        else:
-            AppendNotifier().notify(connection)
-            return
-
-
 def rollback(dsn: str, model: Projection) -> RolledBack:
     """Restore the tables that the last switch replaced, and drop the live ones."""
     name, code = model.name, versions.of_code(model)
@@ -257,7 +224,7 @@ def rollback(dsn: str, model: Projection) -> RolledBack:
                 _require_running(shadow)
                 versions.move(connection, name, "previous", shadow.position)
             shadow.fill_to(pages, [max(checkpoints.positions(connection, name))])
-        switch(connection, shadow, previous, pages)
+        _switch(connection, shadow, previous, pages)
         _require_running(shadow)
     return RolledBack(name=name, version=previous.version, position=shadow.position, caught_up=has_code)
 
@@ -271,6 +238,35 @@ def _require_running(shadow: shadow_tables.ShadowTables) -> None:
         raise CommandRefused(
             f"nothing was rolled back, because the previous version of the projection fails at {shadow.stop.reason}"
         )
+
+
+def _switch(
+    connection: Connection,
+    shadow: shadow_tables.ShadowTables,
+    version: versions.Version,
+    pages: EventPageReader | None,
+    *,
+    timeout_s: float = 60.0,
+) -> None:
+    """Make the shadow tables live, unless an event stops them. Without `pages`, they do not catch up.
+
+    Each attempt has a short lock timeout, so that queries do not queue behind a blocked ALTER TABLE.
+    """
+    deadline, position = time.monotonic() + timeout_s, shadow.position
+    while True:
+        try:
+            with connection.transaction():
+                _replace_tables(connection, shadow, version, pages)
+        except (pg.LockNotAvailable, pg.DeadlockDetected) as error:
+            shadow.position = position  # the catch-up was rolled back
+            if time.monotonic() > deadline:
+                raise StoreUnavailable(
+                    f"timed out locking {shadow.model.name} to switch to its rebuilt tables; nothing was switched, "
+                    "retry when the database is less busy"
+                ) from error
+        else:
+            AppendNotifier().notify(connection)
+            return
 
 
 def _replace_tables(
