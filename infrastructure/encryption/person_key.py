@@ -14,7 +14,8 @@ from orderwright.domain.personal import CHECKOUT_PREFIXES, Person, Sealed, forma
 _NONCE_BYTES = 12
 OVERHEAD = _NONCE_BYTES + 16
 _encode_json = msgspec.json.Encoder().encode
-_decode_person = msgspec.json.Decoder(Person).decode
+read_person = msgspec.json.Decoder(Person).decode
+"""Parse decrypted JSON into a `Person`."""
 
 
 class PersonKey:
@@ -75,8 +76,3 @@ class PersonKey:
     def digest(self, text: str) -> str:
         """Return a keyed hash, which allows equality checks without revealing the text."""
         return blake2b(text.encode(), key=self._key, digest_size=32, person=b"ow content").hexdigest()
-
-
-def read_person(data: str | bytes) -> Person:
-    """Parse decrypted JSON into a `Person`."""
-    return _decode_person(data)

@@ -18,7 +18,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
 from importlib.resources.abc import Traversable
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import psycopg
 import structlog
@@ -95,8 +95,7 @@ class MigrationStatus:
     applied_at: datetime | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Applied:
+class _Applied(NamedTuple):
     name: str
     checksum: str
     applied_at: datetime
@@ -243,10 +242,8 @@ def _has_pgmq(connection: Connection) -> bool:
 def _applied(connection: Connection) -> dict[int, _Applied]:
     if connection.execute("SELECT to_regclass('orderwright_migrations') IS NULL").fetchone() == (True,):
         return {}
-    rows = connection.execute(
-        "SELECT version, name, checksum, applied_at FROM orderwright_migrations ORDER BY version"
-    ).fetchall()
-    return {row[0]: _Applied(name=row[1], checksum=row[2], applied_at=row[3]) for row in rows}
+    rows = connection.execute("SELECT version, name, checksum, applied_at FROM orderwright_migrations ORDER BY version")
+    return {version: _Applied(*row) for version, *row in rows}
 
 
 def _pending(connection: Connection, migrations: list[Migration]) -> dict[int, str]:

@@ -63,10 +63,7 @@ def statements(
         "looked_through": RECENT_SCAN_LIMIT,
     }
     for subqueries in _access_paths(filters, is_stuck=criteria.stuck):
-        yield (
-            _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), **_LIVE_ITEMS),
-            arguments,
-        )
+        yield _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), **_LIVE_ITEMS), arguments
 
 
 def period_totals(connection: Connection, start: datetime, end: datetime) -> Statement:

@@ -83,7 +83,8 @@ def _stock(client: Client, _settings: ShopSettings) -> Problem:
 
 
 def _webhooks(client: Client, _settings: ShopSettings) -> Problem:
-    hooks = [hook for hook in client.page("/webhooks", _fields="id,topic,status").items if _is_for_orders(hook)]
+    listed = client.page("/webhooks", _fields="id,topic,status").items
+    hooks = [hook for hook in listed if str(hook.get("topic")).startswith("order.")]
     place = "under WooCommerce > Settings > Advanced > Webhooks"
     if disabled := ", ".join(str(hook["id"]) for hook in hooks if hook.get("status") == "disabled"):
         return f"the shop has disabled order webhooks (ID {disabled})", f"activate those for Orderwright {place}"
@@ -91,10 +92,6 @@ def _webhooks(client: Client, _settings: ShopSettings) -> Problem:
     if missing := ", ".join(f"Order {topic}" for topic in ("created", "updated", "deleted") if topic not in active):
         return f"the shop has no active webhook for {missing}", f"add these topics {place}"
     return None
-
-
-def _is_for_orders(hook: dict[str, object]) -> bool:
-    return str(hook.get("topic")).startswith("order.")
 
 
 def _is_on(client: Client, setting: str) -> bool:
