@@ -20,7 +20,7 @@ from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("breakers")
-# Each of the other two fields is stored in three array columns.
+# `permits` and `failing` are each stored in three array columns.
 _COLUMNS = [field.name for field in fields(Breaker) if field.name not in {"permits", "failing"}]
 _CALL_COUNT_RETENTION_S = 7200
 _TEXT_LIMIT = 1000
