@@ -140,7 +140,9 @@ def start_server(launch: Launch, *, timeout_s: float) -> subprocess.Popen[bytes]
         child = _spawn(launch)
         if _became_ready(launch.layout, child, timeout_s=max(deadline - time.monotonic(), 1.0)):
             return child
-        log_output = launch.layout.log.read_bytes()[log_offset:].decode(errors="replace")
+        with launch.layout.log.open("rb") as log_file:
+            log_file.seek(log_offset)
+            log_output = log_file.read().decode(errors="replace")
         if child.returncode is None:
             child.send_signal(signal.SIGQUIT)
             with suppress(subprocess.TimeoutExpired):
