@@ -4,8 +4,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Address, Money, Units
+from orderwright.domain.values import Address, Money, Units, format_money
 
 LabelMediaType = Literal["application/pdf", "image/png", "image/svg+xml", "application/zpl"]
 Size = tuple[float, float, float]

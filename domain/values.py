@@ -1,13 +1,16 @@
-"""Value objects: money, addresses, order lines and quantities.
+"""Value objects and their basic operations: money, addresses, order lines and quantities.
 
 Money is an integer number of minor units, such as cents, with an ISO 4217 currency code. It is never a float.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from decimal import Decimal
 
 from msgspec import Struct
 from msgspec.structs import replace
+
+from orderwright.domain.currencies import EXPONENTS
 
 
 # Values and events set `gc=False` to save garbage collection time, because a replay holds thousands of them. This is
@@ -85,6 +88,20 @@ class Units(Struct, frozen=True, kw_only=True, gc=False):
     line: int
     sku: str
     quantity: int
+
+
+def format_money(amount: Money) -> str:
+    """Format an amount with its currency, such as `EUR 12.50` or `JPY 1250`."""
+    digits = EXPONENTS.get(amount.currency, 2)
+    whole, fraction = divmod(abs(amount.amount), 10**digits)
+    sign = "-" if amount.amount < 0 else ""
+    decimals = f".{fraction:0{digits}}" if digits else ""
+    return f"{amount.currency} {sign}{whole}{decimals}"
+
+
+def major_units(minor_units: int, currency: str) -> Decimal:
+    """Convert an amount to an exact decimal with the currency's number of digits, such as `12.50`."""
+    return Decimal(minor_units).scaleb(-EXPONENTS.get(currency, 2))
 
 
 def by_line(units: Iterable[Units]) -> Counter[int]:

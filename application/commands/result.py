@@ -5,8 +5,7 @@ from datetime import date
 from enum import StrEnum
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 SUMMARY_LINES = 10
 

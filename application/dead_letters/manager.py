@@ -51,7 +51,6 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, NotFound, Poison
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried, steps
@@ -60,6 +59,7 @@ from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.steps import Context, StockBook
 from orderwright.domain.process.stock.allocation import backordered_stock
 from orderwright.domain.streams import dead_letter_stream
+from orderwright.domain.values import format_money
 
 MAX_ATTEMPTS = 10
 

@@ -6,7 +6,6 @@ from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.outgoing_webhooks import WEBHOOK_QUEUE
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
@@ -14,6 +13,7 @@ from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
 from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
+from orderwright.domain.values import format_money
 
 
 def advice(record: DeadLetterRecord, orders: Mapping[str, LoadedOrder]) -> str:

@@ -11,8 +11,7 @@ from decimal import Decimal
 from typing import Any
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money, spread
+from orderwright.domain.values import Money, format_money, spread
 
 _NEGLIGIBLE_BALANCE = 5  # minor units
 

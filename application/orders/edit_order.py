@@ -18,7 +18,6 @@ from orderwright.domain.bundles import Recipe, as_ordered, expand_lines
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id, encode_id, validate_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import editing
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.editing import NewLine, Swap
@@ -35,7 +34,7 @@ from orderwright.domain.process.payments.capture_amounts import value_remaining
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
 from orderwright.domain.streams import order_stream, stock_stream
-from orderwright.domain.values import Money, by_line, subtract_units
+from orderwright.domain.values import Money, by_line, format_money, subtract_units
 
 L = TypeVar("L", Swap, NewLine)
 

@@ -7,10 +7,9 @@ from datetime import datetime
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.state import Edit
 from orderwright.domain.process import OrderView
-from orderwright.domain.values import Money, OrderLine, Units
+from orderwright.domain.values import Money, OrderLine, Units, format_money
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -2,10 +2,10 @@
 
 from collections.abc import Mapping
 
-from orderwright.domain.money_formatting import format_money as money
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.values import Money
+from orderwright.domain.values import format_money as money
 
 STEPS: Mapping[str, str] = {step.value: definition.description for step, definition in DEFINITIONS.items()}
 """A verb phrase that describes each step."""

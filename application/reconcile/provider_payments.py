@@ -12,12 +12,12 @@ from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, RecordedEvent
 from orderwright.application.reconcile.payments import GRACE_PERIOD, read_payments
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import DECIDER, Authorized, Payment
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
 from orderwright.domain.reconciliation.provider_payments import ProviderPayment, compare
 from orderwright.domain.streams import order_of_key, require_order_id
+from orderwright.domain.values import format_money
 
 BUCKETS = 2**16
 

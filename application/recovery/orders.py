@@ -22,7 +22,6 @@ from orderwright.application.engine.service_messages import separate_message
 from orderwright.application.feed.reader import Progress
 from orderwright.domain.errors import CommandRefused, OrderwrightError, Poison, StoreUnavailable, Transient, Unavailable
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import Answer, FindLostCalls, ListedCall, LostCalls, Pending
 from orderwright.domain.process import OrderView, RecoveryChecked, react
@@ -31,6 +30,7 @@ from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.recovery import check as recovery
 from orderwright.domain.streams import order_of_key
+from orderwright.domain.values import format_money
 
 LOOK_BACK = timedelta(days=7)
 """The lists start this long before the last event, in case processes have already run on the restored database."""

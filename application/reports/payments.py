@@ -15,9 +15,9 @@ from orderwright.application.queries.point_in_time import HistoryStore, read_his
 from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.payment import Payment
 from orderwright.domain.streams import require_order_id
+from orderwright.domain.values import major_units
 
 _SOURCES: dict[type[Any], str] = {
     payments.Authorized: "checkout",

@@ -15,11 +15,10 @@ from orderwright.application.reports.period import Period
 from orderwright.domain import returns
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.streams import order_id_of
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, major_units
 
 _ACTIONS: Mapping[type, str] = {
     returns.ReturnRequested: "requested",

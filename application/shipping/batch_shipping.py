@@ -23,14 +23,13 @@ from orderwright.application.shipping.pick_list import change_to_check, reason_n
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.process import OrderView, mark_shipped
 from orderwright.domain.process.core.check_requests import CONTENT_CAUSES, questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment
 from orderwright.domain.process.shipping.departures import require_parcel
 from orderwright.domain.process.shipping.goods_checks import may_have_box
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 MAX_SHIPMENTS = 10_000
 _REPORT_UNITS = "if it has already left, report each line that was in the box; to do so, run: {} --line LINE:QUANTITY"

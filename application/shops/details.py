@@ -18,11 +18,10 @@ from orderwright.application.shops.conversion import describe_refusal, service_d
 from orderwright.application.shops.draft import Draft
 from orderwright.application.submission import OrderSubmission, parse_ship_to
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Service
 from orderwright.domain.personal import Person
 from orderwright.domain.process.shops.changes import can_still_ship, has_shipped
-from orderwright.domain.values import Address, Money
+from orderwright.domain.values import Address, Money, format_money
 
 
 def original_person(draft: Draft) -> Person | None:

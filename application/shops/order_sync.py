@@ -17,7 +17,6 @@ from orderwright.application.shops.conversion import unreadable_amounts
 from orderwright.application.shops.draft import Draft, first_read
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.id_encoding import encode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased, ShippingAddressChanged
 from orderwright.domain.order.events import EditRequested
 from orderwright.domain.personal import Person
@@ -26,7 +25,7 @@ from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.shop_connection import ENDED, ORDER_MISSING, STATUS_HOLD, ShopRefundRecorded
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts
 from orderwright.domain.returns import ReturnRequested
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 _STILL_EXPECTED = "nothing is left to ship, but the shop still expects"  # stored, so it must never change
 _EDIT_MUST_WAIT = "edited in the shop while another change is in progress"

@@ -29,13 +29,12 @@ from orderwright.application.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.id_encoding import decode_id, encode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.shop_connection import ENDED, ShopOrderRead
 from orderwright.domain.process.shops.changes import can_still_ship
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 FollowUp = Callable[[OrderView], Changes]
 DAILY = timedelta(days=1)

@@ -15,7 +15,6 @@ from orderwright.application.returns.commands import CreateReturn
 from orderwright.application.shops.api import OrderSnapshot
 from orderwright.application.shops.draft import Draft
 from orderwright.application.shops.shipments import ACTIVE, unreported_units
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancellationRequested, HoldPlaced, HoldReleased
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
@@ -25,7 +24,7 @@ from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship
-from orderwright.domain.values import Money, by_line
+from orderwright.domain.values import Money, by_line, format_money
 
 
 def record_refunds(draft: Draft, order: OrderSnapshot) -> None:

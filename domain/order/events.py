@@ -15,9 +15,8 @@ from orderwright.domain.event_summary_formatting import (
     format_time,
     format_units,
 )
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note, Person, Sealed
-from orderwright.domain.values import Money, OrderLine, Units
+from orderwright.domain.values import Money, OrderLine, Units, format_money
 
 OptionalEmail = Literal["placed", "delayed"]
 EditRefusal = Literal["too_late", "payment_failed", "payment_changed", "out_of_stock", "lost"]

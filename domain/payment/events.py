@@ -8,9 +8,8 @@ from msgspec import Struct
 
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_parcel, format_time, format_units
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 Operation = Literal["authorize", "capture", "void", "refund"]
 Settlement = Literal["elsewhere", "written_off"]

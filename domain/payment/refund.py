@@ -7,11 +7,10 @@ approved refunds never exceed the captured amount, so repeated or concurrent req
 from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import commands, events
 from orderwright.domain.payment.state import Payment, Share
 from orderwright.domain.personal import Note
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 
 class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):

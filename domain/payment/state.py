@@ -15,11 +15,10 @@ from msgspec import Struct, field
 from msgspec.structs import replace
 
 from orderwright.domain.errors import Incident
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import events, surcharge
 from orderwright.domain.payment.surcharge import Surcharge
 from orderwright.domain.streams import order_of_key
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 AMOUNT_MISMATCH = "amount_mismatch"
 """Decline code: the amount that the checkout captured differs from the amount that the order needs."""

@@ -9,10 +9,9 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from orderwright.domain import payment as payments
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

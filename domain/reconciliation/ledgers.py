@@ -14,12 +14,11 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import AssignmentExtended, FulfillmentPlanned, LinesCancelled, OrderClosed, OrderEdited
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import stock_stream
 from orderwright.domain.streams import is_stock_stream, name_of, order_of_key
-from orderwright.domain.values import Money, add_units, subtract_units
+from orderwright.domain.values import Money, add_units, format_money, subtract_units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

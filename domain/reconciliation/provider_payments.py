@@ -5,10 +5,9 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import Payment
 from orderwright.domain.reconciliation.ledgers import Difference, format_utc
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

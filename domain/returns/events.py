@@ -7,10 +7,9 @@ from typing import Literal
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_units
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
 from orderwright.domain.shipping import ParcelDetails, describe_cost
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 
 class ReturnReason(StrEnum):

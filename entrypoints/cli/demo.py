@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from orderwright.domain.money_formatting import major_units
+from orderwright.domain.values import major_units
 from orderwright.entrypoints.cli import order_file_options
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import Cli, command

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.returns import ReturnReason, ReturnStatus
+from orderwright.domain.values import format_money
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note

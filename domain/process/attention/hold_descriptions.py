@@ -9,7 +9,6 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import Hold, HoldReason
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.outside_text import code_in_words
@@ -22,6 +21,7 @@ from orderwright.domain.process.payments.balance import balance, funding, to_cha
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
+from orderwright.domain.values import format_money
 
 
 def hold_label(hold: Hold) -> str:

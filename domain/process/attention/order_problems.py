@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from msgspec.structs import replace
 
 from orderwright.domain.event_summary_formatting import format_time, format_units
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.attention_item import (
@@ -35,6 +34,7 @@ from orderwright.domain.process.shipping import goods_checks
 from orderwright.domain.process.shipping.departures import UNKNOWN_CONTENTS, is_held_for_unknown_contents
 from orderwright.domain.process.shops import attention as shops
 from orderwright.domain.process.shops.changes import open_conflicts
+from orderwright.domain.values import format_money
 
 Rule = Callable[[OrderView], Iterable[Item]]
 

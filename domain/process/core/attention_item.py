@@ -13,11 +13,10 @@ from enum import StrEnum, auto
 from msgspec import Struct
 
 from orderwright.domain.id_encoding import shell_quote_id
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.returns import EarlierRefunds
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, major_units
 
 
 class ActionName(StrEnum):

@@ -10,11 +10,10 @@ from typing import Literal
 from orderwright.domain.custom_steps.events import CustomStepEvent
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.event_summary_formatting import format_count
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.shop_connection import ShopEvent
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 Debt = Literal["outside", "overpayment", "external_refund"]
 """Why the shop owes money: an outside payment must be returned, the customer overpaid, or an external refund failed."""

@@ -7,8 +7,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from orderwright.domain.event import TimelineEvent
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money, Units
+from orderwright.domain.values import Money, Units, format_money
 
 STATUS_HOLD = "shop-status"
 """The hold that lasts while the shop's status forbids shipping, or while an edit from the shop waits for another."""

@@ -5,12 +5,11 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.values import by_line
+from orderwright.domain.values import by_line, format_money
 
 
 def refused_edit_items(view: OrderView) -> Iterator[Item]:

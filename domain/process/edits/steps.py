@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.events import EditRefused, HoldReason
 from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, capture_without_call, key_of
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_payment
@@ -24,7 +23,7 @@ from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import sync
 from orderwright.domain.process.payments.timing import sync_ordinal
 from orderwright.domain.streams import order_stream, payment_stream
-from orderwright.domain.values import Money, subtract_units
+from orderwright.domain.values import Money, format_money, subtract_units
 
 NOT_PAID_IN_TIME = "not_paid_in_time"
 

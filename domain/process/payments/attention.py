@@ -8,13 +8,13 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside import UNVERIFIED
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments import fraud_alerts, non_gateway_refunds
 from orderwright.domain.process.payments.balance import balance, refund_limit
 from orderwright.domain.process.payments.money_owed import wait_for_payment
+from orderwright.domain.values import format_money
 
 
 def shortfall_items(view: OrderView) -> Iterator[Item]:

@@ -7,7 +7,6 @@ made directly at the payment provider and failed, and `outside` money, which was
 
 from collections.abc import Iterator
 
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.payment.state import Share
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
@@ -21,7 +20,7 @@ from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 
 def money_owed(view: OrderView) -> list[Item]:

@@ -12,7 +12,6 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.personal import Note
@@ -26,7 +25,7 @@ from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
-from orderwright.domain.values import Money, Units, by_line
+from orderwright.domain.values import Money, Units, by_line, format_money
 
 
 def approve_refund(  # noqa: PLR0913 - one argument per refund field

@@ -14,7 +14,6 @@ from msgspec.structs import asdict
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.order.events import HOLD_RULE_ACTOR
 from orderwright.domain.order.holds import RuleHold, generated_name, rule_holds
@@ -30,7 +29,7 @@ from orderwright.domain.process.payments.balance import refunds_due
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 _MIN_POLL_DELAY = timedelta(seconds=1)
 _MAX_POLL_DELAY = timedelta(hours=1)

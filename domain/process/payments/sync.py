@@ -14,7 +14,6 @@ from datetime import datetime, timedelta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
 from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import APPROVED
@@ -28,7 +27,7 @@ from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
 from orderwright.domain.process.payments.timing import ended_unseen, sync_ordinal
 from orderwright.domain.streams import payment_stream
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
 """If an authorization is older than this when a parcel is dispatched, the worker first rechecks the payment."""

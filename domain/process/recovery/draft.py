@@ -5,13 +5,13 @@ from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
 from orderwright.domain import outside
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process.core.context import Changes, Context, StreamEvent, after
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import parcel_of_key
+from orderwright.domain.values import format_money
 
 _STEPS = {
     "auth": Step.AUTHORIZE,

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Mapping
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldReason, LinesCancelled, ReleaseHold
 from orderwright.domain.process.core.check_requests import request_check
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_fulfillment, on_order
@@ -22,7 +21,7 @@ from orderwright.domain.process.shipping import departures, parcels, picking
 from orderwright.domain.process.shipping.surplus import accept_units, cancelled_surplus, owed_surplus
 from orderwright.domain.process.stock.allocation import allocate, split_physical_and_digital, stock_to_allocate
 from orderwright.domain.streams import fulfillment_id, fulfillment_stream, stock_stream
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 _CONCLUDE: Mapping[Step, Callable[[OrderView, JobKey, outside.Answer, Context], StepResult]] = {
     Step.LABEL: parcels.conclude_label,

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order.events import EditRefused, EditRequested
 from orderwright.domain.payment.events import NO_KEY
 from orderwright.domain.payment.provider_comparison import differences
@@ -28,6 +27,7 @@ from orderwright.domain.process.payments.steps import conclude_authorize, conclu
 from orderwright.domain.process.payments.sync import compare, request_sync
 from orderwright.domain.process.recovery.draft import Call, Draft
 from orderwright.domain.streams import fulfillment_id, order_stream, payment_stream
+from orderwright.domain.values import format_money
 
 STEPS = (Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.REFUND)
 _CHANGES_AT_PROVIDER = (

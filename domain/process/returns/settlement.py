@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from orderwright.domain import returns
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_units
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_returns
@@ -31,7 +30,7 @@ from orderwright.domain.process.returns.eligibility import shipped_units, units_
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
 from orderwright.domain.streams import returns_stream
-from orderwright.domain.values import Units, by_line
+from orderwright.domain.values import Units, by_line, format_money
 
 
 class Terms(Struct, frozen=True, kw_only=True):

@@ -21,8 +21,7 @@ from orderwright.application.commands.result import CommandResult, Effect, Effec
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Units
+from orderwright.domain.values import Units, format_money
 from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id
 from orderwright.entrypoints.web.dashboard.formatting import verbatim
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult

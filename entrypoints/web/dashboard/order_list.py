@@ -18,10 +18,10 @@ from orderwright.application.queries.audit_log import EMAIL_SEARCH
 from orderwright.application.time_input import parse_date, start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process import OrderView
 from orderwright.domain.streams import order_stream, require_order_id
+from orderwright.domain.values import major_units
 from orderwright.entrypoints.web.dashboard.display_text import STAGES
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors, page_position, parse_id
 from orderwright.entrypoints.web.dashboard.orders import current_total

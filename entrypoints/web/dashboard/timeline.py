@@ -9,7 +9,6 @@ from orderwright.application.queries.display_formatting import format_duration
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.order import HoldPlaced, HoldReleased
 from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import CommentAdded, OrderView
@@ -17,6 +16,7 @@ from orderwright.domain.process.core.events import StepEvent, StepFailed, StepSu
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.steps.job_descriptions import describe_job
 from orderwright.domain.returns import ReturnLabelCallNotDone, ReturnLabelCallStarted
+from orderwright.domain.values import format_money
 from orderwright.entrypoints.web.dashboard.display_text import email_description, sentence, status
 
 _CALL_EVENTS = (

@@ -5,10 +5,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.domain.money_formatting import format_money
 from orderwright.domain.outside import LABEL_UNAVAILABLE, BuyLabel, Pending, Refused
 from orderwright.domain.outside_text import ExplainedRefusal, quote
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 from orderwright.infrastructure.gateways.easypost.client import flatten
 from orderwright.infrastructure.gateways.easypost.objects import Rate, Shipment
 

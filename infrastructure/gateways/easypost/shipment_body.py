@@ -2,11 +2,10 @@
 
 from math import ceil
 
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.shipping import ShipFrom
-from orderwright.domain.values import Address
+from orderwright.domain.values import Address, major_units
 
 REFERENCE_KEY_LENGTH = 80
 _GRAMS_PER_OUNCE = 28.349523125

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from orderwright.commands import NewLine, Swap
-from orderwright.domain.money_formatting import major_units
 from orderwright.domain.process import Policy
+from orderwright.domain.values import major_units
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.order_actions import parse_add, parse_swap
 from orderwright.entrypoints.cli.registry import app

@@ -1,7 +1,6 @@
 """Amounts are displayed with the decimal places of their currency."""
 
-from orderwright.domain.money_formatting import format_money
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 
 
 def test_amounts_use_the_decimal_places_of_their_currency() -> None:
