@@ -46,11 +46,11 @@ Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$")]
 MAX_POLL_DELAY_S = 366 * 86_400
 
 
-class _Response(BaseModel):
+class ResponseModel(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
 
 
-class _WithMoney(_Response):
+class _WithMoney(ResponseModel):
     amount: Amount
     currency: Currency
 
@@ -59,7 +59,7 @@ class _WithMoney(_Response):
         return Money(amount=self.amount, currency=self.currency)
 
 
-class Assessed(_Response):
+class Assessed(ResponseModel):
     result: Literal["assessed"]
     decision: Literal["approve", "review", "reject"]
     score: Annotated[int, Field(ge=0, le=100)]
@@ -91,7 +91,7 @@ class Authorized(_WithMoney):
         )
 
 
-class Declined(_Response):
+class Declined(ResponseModel):
     result: Literal["declined"]
     code: Text
     hard: bool
@@ -108,7 +108,7 @@ class Captured(_WithMoney):
         return outside.PaymentCaptured(reference=self.reference, amount=self.money)
 
 
-class Voided(_Response):
+class Voided(ResponseModel):
     result: Literal["voided"]
     reference: Text
 
@@ -128,7 +128,7 @@ class MoneyRefunded(_WithMoney):
         return outside.PaymentRefunded(reference=self.reference, amount=self.money, request_digest=digest)
 
 
-class RefundState(_Response):
+class RefundState(ResponseModel):
     """`ours`: Orderwright requested this refund. `code` explains a failure."""
 
     reference: Text
@@ -138,7 +138,7 @@ class RefundState(_Response):
     code: Text | None = None
 
 
-class DisputeState(_Response):
+class DisputeState(ResponseModel):
     """`lost` is null until the bank decides."""
 
     reference: Text
@@ -147,7 +147,7 @@ class DisputeState(_Response):
     lost: bool | None = None
 
 
-class PaymentState(_Response):
+class PaymentState(ResponseModel):
     """The current state of an authorization, including changes that Orderwright did not request.
 
     `captured`: the total before refunds. `capturable`: what is still authorized. `expired`: it ended by timeout.
@@ -195,14 +195,14 @@ TrackingUrl = Annotated[
 """A public tracking page. An invalid URL is ignored, because rejecting the response would lose a paid label."""
 
 
-class LabelFile(_Response):
+class LabelFile(ResponseModel):
     """A printable label. The whole response must not exceed 1 MiB."""
 
     media_type: LabelMediaType
     base64: Annotated[Base64Bytes, Field(strict=False, min_length=1)]
 
 
-class Bought(_Response):
+class Bought(ResponseModel):
     result: Literal["bought"]
     tracking: Identifier
     carrier: Text
@@ -223,7 +223,7 @@ class Bought(_Response):
         )
 
 
-class Refunded(_Response):
+class Refunded(ResponseModel):
     result: Literal["refunded"]
     tracking: Identifier
 
@@ -231,7 +231,7 @@ class Refunded(_Response):
         return outside.LabelRefunded(tracking=self.tracking)
 
 
-class Accepted(_Response):
+class Accepted(ResponseModel):
     result: Literal["accepted"]
     scan_id: Identifier
     at: AwareDatetime
@@ -240,7 +240,7 @@ class Accepted(_Response):
         return outside.ParcelAccepted(scan_id=self.scan_id, at=self.at)
 
 
-class MissingUnits(_Response):
+class MissingUnits(ResponseModel):
     line: Annotated[int, Field(ge=0, le=10**9)]
     sku: Identifier
     quantity: Annotated[int, Field(gt=0, le=10**9)]
@@ -249,7 +249,7 @@ class MissingUnits(_Response):
         return Units(line=self.line, sku=id_encoding.encode_id(self.sku), quantity=self.quantity)
 
 
-class _Short(_Response):
+class _Short(ResponseModel):
     result: Literal["short"]
     missing: Annotated[list[MissingUnits], Field(min_length=1, max_length=10_000)]
 
@@ -258,7 +258,7 @@ class _Short(_Response):
         return tuple([item.to_domain() for item in self.missing])
 
 
-class PickAccepted(_Response):
+class PickAccepted(ResponseModel):
     result: Literal["accepted"]
     reference: Identifier
 
@@ -271,7 +271,7 @@ class PickShort(_Short):
         return outside.PickShort(missing=self.units)
 
 
-class PickStoodDown(_Response):
+class PickStoodDown(ResponseModel):
     result: Literal["stood_down"]
     reference: Identifier
 
@@ -279,7 +279,7 @@ class PickStoodDown(_Response):
         return outside.PickStoodDown(reference=self.reference)
 
 
-class Picking(_Response):
+class Picking(ResponseModel):
     result: Literal["picking"]
     at: AwareDatetime
 
@@ -287,7 +287,7 @@ class Picking(_Response):
         return outside.PickStatus(status="picking", at=self.at)
 
 
-class Shipped(_Response):
+class Shipped(ResponseModel):
     """A shipped parcel. `tracking` and `carrier` are empty if it used the label from the pick request."""
 
     result: Literal["shipped"]
@@ -308,7 +308,7 @@ class FoundShort(_Short):
         return outside.PickStatus(status="short", at=self.at, missing=self.units)
 
 
-class Tracked(_Response):
+class Tracked(ResponseModel):
     result: Literal["in_transit", "delivered", "lost", "returned"]
     at: AwareDatetime
 
@@ -316,7 +316,7 @@ class Tracked(_Response):
         return outside.ParcelStatus(status=self.result, at=self.at)
 
 
-class Sent(_Response):
+class Sent(ResponseModel):
     result: Literal["sent"]
     message_id: Identifier
 
@@ -324,7 +324,7 @@ class Sent(_Response):
         return outside.CustomerNotified(message_id=self.message_id)
 
 
-class Refused(_Response):
+class Refused(ResponseModel):
     result: Literal["refused"]
     code: Text
 
@@ -332,7 +332,7 @@ class Refused(_Response):
         return outside.Refused(code=self.code)
 
 
-class Pending(_Response):
+class Pending(ResponseModel):
     """The request was received, but its outcome is not final yet."""
 
     result: Literal["pending"]
@@ -361,21 +361,21 @@ class Moved(_WithMoney):
         )
 
 
-class Movements(_Response):
+class Movements(ResponseModel):
     """A page of ledger entries. `next` is the cursor of the next page."""
 
     movements: Annotated[list[Moved], Field(max_length=10_000)]
     next: Annotated[str, Field(pattern=r"^[\x21-\x7e]{1,200}$")] | None
 
 
-class Problem(_Response):
+class Problem(ResponseModel):
     """The body of an error response."""
 
     error: Text
     message: Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers)] = ""
 
 
-class Health(_Response):
+class Health(ResponseModel):
     """Health check response. `orderwright services check` requires `test` mode, in which no money or goods move."""
 
     mode: Literal["test", "live"] | None = None

@@ -3,11 +3,11 @@
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Annotated
 
-from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, JsonValue
+from pydantic import AwareDatetime, Field, JsonValue
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.responses import Currency, TrackingUrl
+from orderwright.infrastructure.gateways.responses import Currency, ResponseModel, TrackingUrl
 
 ObjectId = Annotated[str, Field(pattern=r"^[A-Za-z0-9_]{1,100}$")]
 Name = Annotated[str, Field(pattern=r"^[^\x00-\x1f]{1,200}$")]
@@ -15,11 +15,7 @@ _OPTIONAL_FORMS = frozenset({"label_qr_code", "rma_qr_code", "return_packing_sli
 """Forms that exist only on request, and that no border needs."""
 
 
-class ApiObject(BaseModel):
-    model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
-
-
-class Rate(ApiObject):
+class Rate(ResponseModel):
     id: ObjectId
     carrier: Name
     service: Name
@@ -43,16 +39,16 @@ class Rate(ApiObject):
         return Money(amount=int(minor_units.to_integral_value(ROUND_HALF_UP)), currency=self.currency)
 
 
-class RateList(ApiObject):
+class RateList(ResponseModel):
     rates: list[Rate]
 
 
-class PostageLabel(ApiObject):
+class PostageLabel(ResponseModel):
     created_at: AwareDatetime
     label_url: Annotated[str, Field(pattern=r"^[!-~]+$")]
 
 
-class Form(ApiObject):
+class Form(ResponseModel):
     """A document such as a commercial invoice."""
 
     form_type: str | None = None
@@ -60,38 +56,38 @@ class Form(ApiObject):
     submitted_electronically: bool | None = None
 
 
-class TrackingDetail(ApiObject):
+class TrackingDetail(ResponseModel):
     status: str | None = None
     datetime: AwareDatetime | None = None
 
 
-class Tracker(ApiObject):
+class Tracker(ResponseModel):
     status: str
     shipment_id: ObjectId | None = None
     public_url: TrackingUrl = None
-    tracking_details: list[TrackingDetail] = []
+    tracking_details: list[TrackingDetail] = Field(default_factory=list)
 
 
-class TrackerList(ApiObject):
+class TrackerList(ResponseModel):
     trackers: list[Tracker]
 
 
-class CarrierMessage(ApiObject):
+class CarrierMessage(ResponseModel):
     """Explains why a carrier offered no rates."""
 
     carrier: str | None = None
     message: JsonValue = None
 
 
-class Shipment(ApiObject):
+class Shipment(ResponseModel):
     """`postage_label` is required but nullable, so that an incomplete response does not look like "not bought"."""
 
     id: ObjectId
     created_at: AwareDatetime
     postage_label: PostageLabel | None
     reference: str | None = None
-    rates: list[Rate] = []
-    messages: list[CarrierMessage] = []
+    rates: list[Rate] = Field(default_factory=list)
+    messages: list[CarrierMessage] = Field(default_factory=list)
     selected_rate: Rate | None = None
     tracking_code: Name | None = None
     tracker: Tracker | None = None
@@ -110,16 +106,16 @@ class Shipment(ApiObject):
         return self.refund_status in {"submitted", "refunded", "not_applicable"}
 
 
-class ShipmentList(ApiObject):
+class ShipmentList(ResponseModel):
     shipments: list[Shipment]
     has_more: bool
 
 
-class ErrorDetail(ApiObject):
+class ErrorDetail(ResponseModel):
     code: Name
     message: JsonValue = None
     errors: JsonValue = None
 
 
-class ErrorBody(ApiObject):
+class ErrorBody(ResponseModel):
     error: ErrorDetail

@@ -12,16 +12,17 @@ from pydantic import ValidationError
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.webhook_signatures import InvalidSignature
 from orderwright.domain.errors import UndecodableMessage
-from orderwright.infrastructure.gateways.easypost.objects import ApiObject, Name, ObjectId
+from orderwright.infrastructure.gateways.easypost.objects import Name, ObjectId
+from orderwright.infrastructure.gateways.responses import ResponseModel
 
 SERVICE = "easypost"
 
 
-class _Result(ApiObject):
+class _Result(ResponseModel):
     shipment_id: ObjectId | None = None
 
 
-class _Event(ApiObject):
+class _Event(ResponseModel):
     id: ObjectId
     description: Name
     result: _Result | None = None

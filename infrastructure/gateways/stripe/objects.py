@@ -3,9 +3,10 @@
 import re
 from typing import Annotated, Generic, Literal, TypeVar
 
-from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
+from pydantic import AfterValidator, BeforeValidator, Field
 
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
+from orderwright.infrastructure.gateways.responses import Amount, ResponseModel
 
 _KEY_IN_TEXT = re.compile(r"[rs]k_(?:test|live)_[^\s'\"]+")
 
@@ -18,17 +19,12 @@ def _redact_keys(text: str) -> str:
 Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(reject_card_number)]
 Code = Annotated[str, Field(max_length=200), AfterValidator(mask_card_numbers), AfterValidator(_redact_keys)]
 Message = Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers), AfterValidator(_redact_keys)]
-Amount = Annotated[int, Field(ge=0, le=10**15)]
 Metadata = Annotated[dict[str, str], BeforeValidator(lambda value: {} if value is None else value)]
 Timestamp = Annotated[int, Field(ge=0, le=10**11)]
 """Unix time in seconds."""
 
 
-class _Object(BaseModel):
-    model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
-
-
-class Resource(_Object):
+class Resource(ResponseModel):
     """A Stripe object with an ID."""
 
     id: Id
@@ -37,7 +33,7 @@ class Resource(_Object):
 T = TypeVar("T", bound=Resource)
 
 
-class Problem(_Object):
+class Problem(ResponseModel):
     """Stripe's error object (/api/errors). `param` names the invalid parameter."""
 
     type: Code
@@ -53,22 +49,22 @@ class Problem(_Object):
         return self.decline_code or self.code or self.type
 
 
-class ErrorResponse(_Object):
+class ErrorResponse(ResponseModel):
     """The body of an error response."""
 
     error: Problem
 
 
-class Feature(_Object):
+class Feature(ResponseModel):
     status: Code
 
 
-class Card(_Object):
+class Card(ResponseModel):
     capture_before: Timestamp | None = None
     multicapture: Feature | None = None
 
 
-class PaymentMethodDetails(_Object):
+class PaymentMethodDetails(ResponseModel):
     type: Code = "card"
     card: Card | None = None
 
@@ -112,7 +108,7 @@ class Intent(Resource):
     customer: Id | None = None
     payment_method: Id | None = None
     setup_future_usage: Code | None = None
-    metadata: Metadata = {}
+    metadata: Metadata = Field(default_factory=dict)
     last_payment_error: Problem | None = None
     latest_charge: Charge | None = None
     review: Id | None = None
@@ -121,7 +117,7 @@ class Intent(Resource):
 class IntentSummary(Resource):
     """A PaymentIntent in a list, with only the fields needed to identify it."""
 
-    metadata: Metadata = {}
+    metadata: Metadata = Field(default_factory=dict)
 
 
 class Session(Resource):
@@ -133,10 +129,10 @@ class Session(Resource):
     invoice: Id | None = None
     payment_status: Code | None = None
     created: Timestamp
-    metadata: Metadata = {}
+    metadata: Metadata = Field(default_factory=dict)
 
 
-class InvoicePaymentSource(_Object):
+class InvoicePaymentSource(ResponseModel):
     payment_intent: Id | None = None
 
 
@@ -163,14 +159,14 @@ class Refund(Resource):
     created: Timestamp = 0
     failure_reason: Code | None = None
     payment_intent: Id | None = None
-    metadata: Metadata = {}
+    metadata: Metadata = Field(default_factory=dict)
 
 
-class DisputedCard(_Object):
+class DisputedCard(ResponseModel):
     case_type: Code | None = None
 
 
-class DisputedMethod(_Object):
+class DisputedMethod(ResponseModel):
     card: DisputedCard | None = None
 
 
@@ -183,6 +179,6 @@ class Dispute(Resource):
     currency: Code
 
 
-class Page(_Object, Generic[T]):
+class Page(ResponseModel, Generic[T]):
     data: list[T]
     has_more: bool

@@ -9,16 +9,17 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from typing import Annotated, Any
 
-from pydantic import BaseModel, ConfigDict, Field, ValidationError
+from pydantic import Field, ValidationError
 
 from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.domain import id_encoding
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
+from orderwright.infrastructure.gateways.responses import Amount, ResponseModel
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
-from orderwright.infrastructure.gateways.stripe.objects import Amount, Intent, Metadata, Page, Resource, Timestamp
+from orderwright.infrastructure.gateways.stripe.objects import Intent, Metadata, Page, Resource, Timestamp
 
 SERVICE = "stripe"
 EVENT_TYPES = (
@@ -47,19 +48,15 @@ EVENT_TYPES = (
 _Name = Annotated[str, Field(min_length=1, max_length=255, pattern=r"^[\w.]+$")]
 
 
-class _Model(BaseModel):
-    model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
-
-
-class _EventObject(_Model):
+class _EventObject(ResponseModel):
     id: _Name
     payment_intent: _Name | None = None
-    metadata: Metadata = {}
+    metadata: Metadata = Field(default_factory=dict)
     amount_received: Amount = 0
     currency: str | None = None
 
 
-class _Data(_Model):
+class _Data(ResponseModel):
     object: _EventObject
 
 
