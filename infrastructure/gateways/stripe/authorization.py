@@ -18,14 +18,14 @@ from orderwright.domain import id_encoding, outside
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.outside import AuthorizePayment, PaymentDeclined, Pending
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
-from orderwright.infrastructure.gateways.stripe import intent_status, radar
+from orderwright.infrastructure.gateways.stripe import intent_status
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import to_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path, require_success
 from orderwright.infrastructure.gateways.stripe.metadata import ANOTHER_ORDER, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Problem, Resource, Session
+from orderwright.infrastructure.gateways.stripe.payment_state import intent_of, warnings_of
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
-from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 A = TypeVar("A")
 
@@ -118,7 +118,7 @@ class Authorizer:
             is_optional = object_id.startswith("cs_") and isinstance(response, outside.PaymentCaptured)
             with suppress(Poison) if is_optional else nullcontext():
                 self._tag_authorization(intent, request)
-            return replace(response, needs_sync=True) if radar.warnings_of(self._client, intent) else response
+            return replace(response, needs_sync=True) if warnings_of(self._client, intent) else response
         if isinstance(response, Pending) or intent.status in intent_status.AWAITING_CUSTOMER:
             self._tag_waiting_order(intent_path(intent.id), intent.metadata, request)
         return response

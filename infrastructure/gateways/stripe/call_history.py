@@ -24,8 +24,8 @@ from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Clien
 from orderwright.infrastructure.gateways.stripe.intent_status import to_authorization
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Refund, Session
 from orderwright.infrastructure.gateways.stripe.payment_listing import with_retries
+from orderwright.infrastructure.gateways.stripe.payment_state import intent_of
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
-from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
 
 _HASHED = "sha256:"
 _MAX_NUMBER, _MAX_ATTEMPT = 50, 5  # the range in which to search the original of a hashed key

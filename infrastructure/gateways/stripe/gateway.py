@@ -8,7 +8,7 @@ from orderwright.application.ports.incoming_webhooks import WebhookEvent
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.stripe import call_history, payment_state, radar, settlement, webhook_events
+from orderwright.infrastructure.gateways.stripe import call_history, payment_state, settlement, webhook_events
 from orderwright.infrastructure.gateways.stripe.authorization import Authorizer
 from orderwright.infrastructure.gateways.stripe.client import Client, KeyRefused
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
@@ -26,7 +26,7 @@ _REQUIRED_READS = {
 }
 _OPTIONAL_READS = {
     "reviews": "reviews (an approval may not release the order)",
-    radar.WARNINGS_PATH: "early fraud warnings (they do not stop the goods)",
+    payment_state.WARNINGS_PATH: "early fraud warnings (they do not stop the goods)",
     "invoice_payments": "invoices (orders from subscription Checkout Sessions are held)",
 }
 

@@ -1,19 +1,36 @@
-"""Read the current state of a payment from Stripe, including its refunds and disputes.
+"""Read the current state of a payment from Stripe, including its refunds, disputes and Radar alerts.
 
 Stripe's `status` field is not enough, because it does not change when a payment is refunded or disputed.
+
+A restricted key may lack the permissions for Radar reviews and early fraud warnings. Orders then continue, and `doctor`
+warns. See docs.stripe.com/radar/reviews/auth-and-capture.
 """
 
 from collections.abc import Sequence
 from datetime import datetime
 
-from orderwright.domain.outside import DisputeState, PaymentState, RefundState
-from orderwright.infrastructure.gateways.stripe import metadata, radar
-from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
-from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, has_expired
-from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Page, Refund, Session
-from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
+import structlog
 
+from orderwright.domain import outside
+from orderwright.domain.outside import DisputeState, FraudAlertState, PaymentState, RefundState, Refused
+from orderwright.infrastructure.gateways.stripe import metadata
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, KeyRefused, intent_path
+from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, has_expired
+from orderwright.infrastructure.gateways.stripe.objects import (
+    Dispute,
+    FraudWarning,
+    Intent,
+    InvoicePayment,
+    Page,
+    Refund,
+    Review,
+    Session,
+)
+
+log = structlog.get_logger()
+
+WARNINGS_PATH = "radar/early_fraud_warnings"
 _LOST_BY_STATUS = {"lost": True, "won": False, "warning_closed": False}
 """Any other status is undecided, including an appeal (`appeal_...`) and an inquiry (`warning_...`)."""
 _LOST_BY_PREVENTION: dict[str | None, bool] = {"resolution": True, "block": False}
@@ -44,8 +61,60 @@ def read(client: Client, order_id: str, reference: str, now: datetime) -> Paymen
         awaiting_customer=intent.status in AWAITING_CUSTOMER,
         refunds=tuple(map(_refund, refunds)),
         disputes=tuple(_dispute(dispute, refunds) for dispute in disputes),
-        fraud_alerts=(*radar.review_of(client, intent), *radar.warnings_of(client, intent)),
+        fraud_alerts=(*_review_of(client, intent), *warnings_of(client, intent)),
     )
+
+
+def intent_of(client: Client, session: Session) -> str | Refused | None:
+    """Return the PaymentIntent's ID, the reason why a completed session has none, or None for an unpaid session.
+
+    In `subscription` mode, only the session's invoice refers to the PaymentIntent.
+    """
+    if session.payment_intent is not None or session.status != "complete":
+        return session.payment_intent
+    if session.payment_status == "no_payment_required":  # a free trial, or `setup` mode
+        return Refused(code=outside.NOTHING_PAID)
+    if session.invoice is None:
+        return Refused(code=outside.INVOICE_NOT_SUPPORTED)
+    try:
+        listed = list(client.list("invoice_payments", Page[InvoicePayment], {"invoice": session.invoice}))
+    except KeyRefused:
+        return Refused(code=outside.INVOICE_NOT_READABLE)
+    # The payment of a voided invoice is `canceled`, and so is one that another payment replaced.
+    payments = [item for item in listed if item.status != "canceled"] or listed
+    if len(payments) == 1 and (intent := payments[0].payment.payment_intent):
+        return intent
+    return Refused(code=outside.INVOICE_NOT_SUPPORTED)
+
+
+def warnings_of(client: Client, intent: Intent) -> list[FraudAlertState]:
+    """Return the payment's early fraud warnings. The payment itself does not show whether it has any."""
+    if intent.latest_charge is None:
+        return []
+    try:
+        warnings = list(client.list(WARNINGS_PATH, Page[FraudWarning], {"payment_intent": intent.id}))
+    except KeyRefused as error:
+        log.warning("the Stripe key cannot read early fraud warnings, so they stop no goods", reason=error.reason)
+        return []
+    return [
+        FraudAlertState(
+            reference=item.id, kind="warning", reason=item.fraud_type, outcome="" if item.actionable else "reversed"
+        )
+        for item in warnings
+    ]
+
+
+def _review_of(client: Client, intent: Intent) -> list[FraudAlertState]:
+    """Return the review that the payment names, if any. One that the key cannot read counts as open."""
+    if intent.review is None:
+        return []
+    try:
+        review = client.find(f"reviews/{intent.review}", Review)
+    except KeyRefused as error:
+        log.warning("the Stripe key cannot read reviews, so the review counts as open", reason=error.reason)
+        return [FraudAlertState(reference=intent.review, kind="review", reason="unknown")]
+    outcome = "" if review.open else review.reason
+    return [FraudAlertState(reference=review.id, kind="review", reason=review.opened_reason, outcome=outcome)]
 
 
 def _unpaid_session(session: Session) -> PaymentState | None:

@@ -38,7 +38,7 @@ from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Clien
 from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, cancellation_code, has_expired
 from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Problem, Refund, Session
-from orderwright.infrastructure.gateways.stripe.session_payment import intent_of
+from orderwright.infrastructure.gateways.stripe.payment_state import intent_of
 
 _REFUND_POLL_INTERVAL = timedelta(hours=6)
 
