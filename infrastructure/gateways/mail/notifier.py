@@ -1,4 +1,4 @@
-"""Send emails to customers over SMTP.
+"""Send emails to customers, and plain-text alerts to staff, over SMTP. Both use the same server and From address.
 
 An email counts as sent when the mail server accepts it. Delivery can still fail later, in which case the bounce message
 goes to the shop's sender address.
@@ -12,6 +12,7 @@ label's email, and is sent on its own if that email is late or fails.
 
 import ssl
 from collections.abc import Mapping
+from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 
@@ -25,7 +26,7 @@ from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, Notif
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
-from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer
+from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer, RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_client import SmtpPool, mail_server
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
@@ -37,22 +38,15 @@ _EMAILS_ABOUT_MONEY = frozenset({"order_placed", "order_edited", "payment_declin
 """The emails that show the prices of a gift. The buyer may forward the others to its recipient."""
 
 
+@dataclass(frozen=True, slots=True)
 class SmtpNotifier:
     """Renders and sends customer emails. Thread-safe."""
 
-    def __init__(
-        self,
-        pool: SmtpPool,
-        renderer: EmailRenderer,
-        sender: Sender,
-        warehouses: Mapping[str, Address] | None = None,
-        product_names: ProductNames | None = None,
-    ) -> None:
-        self._pool = pool
-        self._renderer = renderer
-        self._sender = sender
-        self._warehouses = warehouses or {}
-        self._product_names = product_names
+    pool: SmtpPool
+    renderer: EmailRenderer
+    sender: Sender
+    warehouses: Mapping[str, Address]
+    product_names: ProductNames | None
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused | Pending:
         person = require_decrypted(request.person)
@@ -64,7 +58,7 @@ class SmtpNotifier:
         if request.label_key and not (request.label and request.label.media_type in LABEL_EXTENSIONS):
             return Refused(code="no_printable_label")
         facts = dict(request.facts)
-        if address := self._warehouses.get(facts.get("warehouse", "")):
+        if address := self.warehouses.get(facts.get("warehouse", "")):
             facts["return_address"] = _format_address(address)
         details = request.details
         if details.approval and self._has_custom_return_emails(facts):
@@ -75,26 +69,26 @@ class SmtpNotifier:
             details = replace(details, currency="")
         customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
         order = id_encoding.decode_id(request.order_id)
-        email = self._renderer.render(request.template, facts, order=order, to=customer, details=self._named(details))
-        message = compose(email, key=request.key, sender=self._sender, to=to, label=request.label)
+        email = self.renderer.render(request.template, facts, order=order, to=customer, details=self._named(details))
+        message = compose(email, key=request.key, sender=self.sender, to=to, label=request.label)
         sent = ApprovalIncluded if details.approval == "is_unsent" else CustomerNotified
-        return self._pool.send(message) or sent(message_id=message.message_id)
+        return self.pool.send(message) or sent(message_id=message.message_id)
 
     def check(self) -> str | None:
         """Test the connection and login without sending. Return the error message, or None on success."""
-        return self._pool.check()
+        return self.pool.check()
 
     def close(self) -> None:
-        self._pool.close()
+        self.pool.close()
 
     def _has_custom_return_emails(self, facts: Mapping[str, str]) -> bool:
-        return any(self._renderer.is_customized(name, facts) for name in ("return_approved", "return_label"))
+        return any(self.renderer.is_customized(name, facts) for name in ("return_approved", "return_label"))
 
     def _named(self, details: EmailDetails) -> EmailDetails:
         """Give the product's name to each item whose line has none."""
         skus = {item.sku for item in (*details.items, *details.removed) if not item.name}
         try:
-            names = self._product_names(skus) if skus and self._product_names else {}
+            names = self.product_names(skus) if skus and self.product_names else {}
         except StoreUnavailable as error:
             raise Transient(f"cannot read the product names: {error.reason}") from None
 
@@ -129,7 +123,35 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
     if problems := (*files.problems, *find_problems(renderer)):
         raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
     pool = SmtpPool(server, threads=max(1, threads), deadline_s=deadline_s)
-    return SmtpNotifier(pool, renderer, from_address, warehouses, product_names)
+    return SmtpNotifier(pool, renderer, from_address, warehouses or {}, product_names)
+
+
+class AlertMailer:
+    """Sends alert emails to a single address. Raises `Misconfigured` for invalid server settings or addresses."""
+
+    def __init__(self, url: str, *, password: str, sender: str, to: str, deadline_s: float) -> None:
+        self._sender = parse_sender(sender)
+        address = mailbox(to)
+        if address is None:
+            raise Misconfigured(
+                f"the setting alert_mail must be an email address such as staff@shop.example, got {to!r}"
+            )
+        self._to = address
+        server = mail_server(url, password=password, client=self._sender.mailbox.domain)
+        self._pool = SmtpPool(server, threads=1, deadline_s=deadline_s)
+
+    def send(self, subject: str, text: str, *, key: str) -> None:
+        """Send an alert. Raise `Transient` unless the server accepts it.
+
+        The Message-ID is derived from `key`, so that receivers can detect duplicates.
+        """
+        email = RenderedEmail(subject=subject, text=text, html=None, language=ENGLISH)
+        refused = self._pool.send(compose(email, key=key, sender=self._sender, to=self._to))
+        if refused is not None:
+            raise Transient(f"the mail server rejected the email to {self._to} ({refused.code})")
+
+    def close(self) -> None:
+        self._pool.close()
 
 
 def _format_address(address: Address) -> str:

@@ -11,8 +11,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.provider import AdapterContext, CallLimit, MissingSetting, Provider
 
 if TYPE_CHECKING:
-    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
-    from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier
+    from orderwright.infrastructure.gateways.mail.notifier import AlertMailer, SmtpNotifier
 
 log = structlog.get_logger()
 
@@ -66,7 +65,7 @@ def _missing(settings: Settings) -> Iterator[MissingSetting]:
 
 
 def _alert_mailer(context: AdapterContext) -> "AlertMailer":
-    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
+    from orderwright.infrastructure.gateways.mail.notifier import AlertMailer
 
     settings = context.settings
     password = settings.mail_password

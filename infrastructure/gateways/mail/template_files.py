@@ -78,8 +78,7 @@ def _read_directory(directory: Traversable, *, is_custom: bool) -> Iterator[tupl
         else:
             for file in _visible_entries(entry):
                 name = f"{entry.name.lower().replace('_', '-')}/{file.name}"
-                is_known = _is_valid_name(file.name)
-                yield name, _read_file(file, is_custom=is_custom) if is_known else _unknown_template(file)
+                yield name, _read_template(file, is_custom=is_custom)
 
 
 def _visible_entries(directory: Traversable) -> list[Traversable]:
@@ -91,12 +90,10 @@ def _visible_entries(directory: Traversable) -> list[Traversable]:
     ]
 
 
-def _is_valid_name(name: str) -> bool:
-    stem, dot, extension = name.rpartition(".")
-    return dot + extension in _EXTENSIONS and (stem in EMAIL_SAMPLES or stem.startswith("_"))
-
-
-def _unknown_template(file: Traversable) -> TemplateProblem:
+def _read_template(file: Traversable, *, is_custom: bool) -> TemplateFile | TemplateProblem:
+    stem, dot, extension = file.name.rpartition(".")
+    if dot + extension in _EXTENSIONS and (stem in EMAIL_SAMPLES or stem.startswith("_")):
+        return _read_file(file, is_custom=is_custom)
     message = f"unknown template: use {', '.join(EMAIL_SAMPLES)} with .txt or .html, or prefix a partial with _"
     return TemplateProblem(file=str(file), message=message)
 
