@@ -271,8 +271,10 @@ class _ResponseReader:
             raise InvalidResponse(
                 _MISSING_LENGTH if self._lacks_length else "the connection closed before the response was complete"
             )
-        if not self._body:
-            self._count_header_bytes(len(data))
+        if not self._body:  # count raw bytes, because an unterminated header never reaches `on_header`
+            self._head_size += len(data)
+            if self._head_size > MAX_HEADER_BYTES:
+                raise InvalidResponse(f"response headers exceed {MAX_HEADER_BYTES} bytes")
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
@@ -314,9 +316,3 @@ class _ResponseReader:
             return
         self.keep_alive = self._parser.should_keep_alive()
         self.complete = True
-
-    def _count_header_bytes(self, size: int) -> None:
-        """Count raw bytes, because an unterminated header never reaches `on_header`."""
-        self._head_size += size
-        if self._head_size > MAX_HEADER_BYTES:
-            raise InvalidResponse(f"response headers exceed {MAX_HEADER_BYTES} bytes")

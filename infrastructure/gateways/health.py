@@ -46,10 +46,10 @@ def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: flo
         return Health()  # reachable, but the mode is unknown
 
 
-def health_error(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> str | None:
+def health_error(url: str, *, headers: Mapping[str, str] | None = None) -> str | None:
     """Return the reason why the service is unusable, or None if it is healthy."""
     try:
-        health(url, headers=headers, timeout_s=timeout_s)
+        health(url, headers=headers)
     except (Transient, Misconfigured) as error:
         return str(error)
     return None

@@ -39,18 +39,13 @@ class RiskRules:
         """Return a verdict with one reason for each matching rule."""
         person = require_decrypted(request.person)
         billing_country = person.bill_to.country if person.bill_to else request.country
-        reasons = [
-            reason
-            for reason, matches in (
-                ("amount", self.above is not None and request.total.amount > self.above),
-                ("country", request.country in self.countries),
-                ("billed elsewhere", self.other_country and billing_country != request.country),
-            )
-            if matches
-        ]
-        return outside.RiskVerdict(
-            decision="review" if reasons else "approve", score=len(reasons), reasons=tuple(reasons)
-        )
+        rules = {
+            "amount": self.above is not None and request.total.amount > self.above,
+            "country": request.country in self.countries,
+            "billed elsewhere": self.other_country and billing_country != request.country,
+        }
+        reasons = tuple(reason for reason, matches in rules.items() if matches)
+        return outside.RiskVerdict(decision="review" if reasons else "approve", score=len(reasons), reasons=reasons)
 
 
 class ManualLabelCarrier:

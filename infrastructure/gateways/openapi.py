@@ -10,7 +10,7 @@ from pydantic.json_schema import GenerateJsonSchema
 from orderwright.application.ports.incoming_webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
-from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, REFUND, Mutation, Operation, Query
+from orderwright.infrastructure.gateways.http_endpoints import OPERATIONS, REFUND, Mutation, Operation
 
 JsonObject = dict[str, Any]
 
@@ -111,9 +111,7 @@ def document(service: str = "") -> JsonObject:
         "components": {
             "schemas": components,
             "responses": {
-                name: _error_response(description, schemas["problem"])
-                if status != "default"
-                else {"description": description}
+                name: _error_response(status, description, schemas["problem"])
                 for status, (name, description) in _ERRORS.items()
             },
             "securitySchemes": _SECURITY_SCHEMES,
@@ -139,6 +137,10 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
             "responses": results | _errors("400", "401", "409", "429", "default"),
         }
     name = operation.path[operation.path.index("{") + 1 : -1]
+    results |= _errors("401", "429", "default")
+    if expected := operation.expected_error:
+        schema = {"allOf": [schemas["problem"], {"properties": {"error": {"const": expected.error}}}]}
+        results[str(expected.status)] = {"description": expected.description, **_json(schema)}
     return {
         **common,
         "parameters": [
@@ -148,20 +150,8 @@ def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonO
                 for parameter, description in operation.query_parameters
             ),
         ],
-        "responses": {
-            **results,
-            **_errors("401", "429", "default"),
-            **_expected_error_response(operation, schemas["problem"]),
-        },
+        "responses": results,
     }
-
-
-def _expected_error_response(operation: Query[Any], problem: JsonObject) -> JsonObject:
-    if operation.expected_error is None:
-        return {}
-    status, error, description = operation.expected_error
-    schema = {"allOf": [problem, {"properties": {"error": {"const": error}}}]}
-    return {str(status): {"description": description, **_json(schema)}}
 
 
 def _health(schema: JsonObject) -> JsonObject:
@@ -176,12 +166,10 @@ def _errors(*statuses: str) -> JsonObject:
     return {status: {"$ref": f"#/components/responses/{_ERRORS[status][0]}"} for status in statuses}
 
 
-def _error_response(description: str, schema: JsonObject) -> JsonObject:
-    return {
-        "description": description,
-        **({"headers": _RETRY_AFTER} if "later" in description else {}),
-        **_json(schema),
-    }
+def _error_response(status: str, description: str, schema: JsonObject) -> JsonObject:
+    headers = {"headers": _RETRY_AFTER} if "later" in description else {}
+    body = {} if status == "default" else _json(schema)
+    return {"description": description, **headers, **body}
 
 
 def _json(schema: JsonObject) -> JsonObject:

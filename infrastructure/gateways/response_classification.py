@@ -116,10 +116,8 @@ def _describe_content_type(content_type: str | None) -> str:
 
 
 def _parse_problem(response: HttpResponse) -> Problem | None:
-    if not is_json(response):
-        return None
     try:
-        return Problem.model_validate_json(response.body)
+        return Problem.model_validate_json(response.body) if is_json(response) else None
     except ValidationError:
         return None
 

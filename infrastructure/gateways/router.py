@@ -110,9 +110,8 @@ class GatewayRouter:
         """Return the allowed rates that the carrier does not offer for the parcel, and those that it offers."""
         if (unmatched := getattr(self.carrier, "unmatched_rates", None)) is None:
             return [], []
-        result: tuple[list[str], list[str]] = unmatched(
-            self.label_defaults(request) if self.label_defaults else request
-        )
+        completed = self.label_defaults(request) if self.label_defaults else request
+        result: tuple[list[str], list[str]] = unmatched(completed)
         return result
 
     def close(self) -> None:

@@ -66,9 +66,8 @@ class EasyPostCarrier:
         rates = shipment.rates if isinstance(shipment, Shipment) else []
         offered = {name.casefold() for rate in rates for name in (rate.carrier, rate.name)}
         entries = {entry for level in self.rates.allowed.values() for entry in level}
-        return sorted(entry for entry in entries if entry.casefold() not in offered), sorted(
-            {rate.name for rate in rates}
-        )
+        unmatched = sorted(entry for entry in entries if entry.casefold() not in offered)
+        return unmatched, sorted({rate.name for rate in rates})
 
     @_database_errors()
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
@@ -84,11 +83,8 @@ class EasyPostCarrier:
         if shipment.is_voided:
             return outside.LabelRefunded(tracking=request.tracking)
         label = shipment.postage_label
-        if (
-            shipment.refund_status == "rejected"
-            and label
-            and datetime.now(UTC) < label.created_at + REFUND_RETRY_PERIOD
-        ):
+        is_new = label is not None and datetime.now(UTC) < label.created_at + REFUND_RETRY_PERIOD
+        if shipment.refund_status == "rejected" and is_new:
             return outside.Pending(reference=shipment.id, after=timedelta(minutes=2))
         return outside.Refused(code=code)
 

@@ -34,11 +34,10 @@ def parse_webhook(body: bytes) -> WebhookEvent | None:
         event = _Event.model_validate_json(body)
     except ValidationError:
         raise UndecodableMessage("the body is not an EasyPost event") from None
-    if event.description not in {"tracker.updated", "refund.successful"} or not (
-        event.result and event.result.shipment_id
-    ):
+    shipment_id = event.result.shipment_id if event.result else None
+    if event.description not in {"tracker.updated", "refund.successful"} or not shipment_id:
         return None
-    return WebhookEvent(service=SERVICE, id=event.id, kind=event.description, about=event.result.shipment_id)
+    return WebhookEvent(service=SERVICE, id=event.id, kind=event.description, about=shipment_id)
 
 
 def verify_signature(header: str, body: bytes, secrets: Iterable[str]) -> None:

@@ -20,7 +20,7 @@ from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.authorization import saved_method_of
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import to_authorization
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Refund, Session
 from orderwright.infrastructure.gateways.stripe.payment_listing import with_retries
@@ -34,9 +34,8 @@ _MAX_NUMBER, _MAX_ATTEMPT = 50, 5  # the range in which to search the original o
 def list_calls(client: Client, since: datetime) -> Iterator[ListedCall]:
     """Yield the authorizations and refunds that this installation has made since then."""
     created = {"created[gte]": int(since.timestamp())}
-    for intent in client.list(
-        "payment_intents", Page[Intent], {**created, "expand[]": "data.latest_charge"}, with_retries
-    ):
+    filters: Fields = {**created, "expand[]": "data.latest_charge"}
+    for intent in client.list("payment_intents", Page[Intent], filters, with_retries):
         if tags.KEY in intent.metadata and not client.installation.is_foreign(intent.metadata):
             key = _original(intent.metadata[tags.KEY], encode_id(intent.metadata.get(tags.ORDER, "")))
             at = datetime.fromtimestamp(intent.created, UTC)

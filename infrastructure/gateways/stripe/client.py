@@ -36,6 +36,7 @@ Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
 
 _VALID_KEY = re.compile(r"[rs]k_(?:test|live)_\w{1,250}", re.ASCII)
+_INVALID_KEY_MESSAGE = "invalid Stripe secret key: it must start with sk_live_, rk_live_, sk_test_ or rk_test_"
 _REQUEST_ID = re.compile(r"req_\w{1,50}")
 
 
@@ -56,7 +57,9 @@ class Client:
         bindings: PaymentBindings | None = None,
     ) -> None:
         self.installation = Installation(bindings)
-        self.is_live = _is_live(secret_key)
+        if not _VALID_KEY.fullmatch(secret_key):  # the message must not repeat the key
+            raise Misconfigured(_INVALID_KEY_MESSAGE)
+        self.is_live = secret_key[3:].startswith("live_")
         self._pool = ConnectionPool(
             base_url,
             threads=threads,
@@ -149,13 +152,6 @@ def _safe_to_retry() -> Iterator[None]:
         yield
     except OutcomeUnknown as error:
         raise Transient(error.reason, retry_after_s=error.retry_after_s) from error
-
-
-def _is_live(secret_key: str) -> bool:
-    """Return whether this is a live-mode key. Raise `Misconfigured`, without the key, if it is malformed."""
-    if not _VALID_KEY.fullmatch(secret_key):
-        raise Misconfigured("invalid Stripe secret key: it must start with sk_live_, rk_live_, sk_test_ or rk_test_")
-    return secret_key[3:].startswith("live_")
 
 
 def _parse(response: HttpResponse, expected: type[M]) -> M | Problem:

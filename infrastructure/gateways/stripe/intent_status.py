@@ -46,10 +46,9 @@ def to_authorization(intent: Intent, request: outside.AuthorizePayment, now: dat
         case "succeeded":  # already captured; the domain handles an amount mismatch
             amount = from_stripe(intent.amount_received, intent.currency)
             charge = intent.latest_charge
-            needs_sync = charge is not None and (charge.amount_refunded > 0 or charge.disputed)
-            return outside.PaymentCaptured(
-                reference=intent.id, amount=amount, needs_sync=needs_sync or bool(intent.review)
-            )
+            is_reversed = charge is not None and (charge.amount_refunded > 0 or charge.disputed)
+            needs_sync = is_reversed or bool(intent.review)
+            return outside.PaymentCaptured(reference=intent.id, amount=amount, needs_sync=needs_sync)
         case "processing":
             return outside.Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
         case "canceled":
