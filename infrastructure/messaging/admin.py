@@ -2,6 +2,7 @@
 
 import re
 import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,8 +16,6 @@ from orderwright.infrastructure.messaging.topology import Definitions, definitio
 from orderwright.infrastructure.messaging.wakeups import QUEUES, queue_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
     from orderwright.application.doctor.findings import Finding
     from orderwright.infrastructure.messaging.broker import Broker
 
@@ -28,7 +27,7 @@ MIN_PASSWORD_LENGTH = 16
 class BrokerAdmin:
     """Creates and inspects the broker's queues."""
 
-    def __init__(self, broker: "Callable[[], Broker]") -> None:
+    def __init__(self, broker: Callable[[], "Broker"]) -> None:
         self._broker = broker
 
     def setup(self, wait_s: float = 0.0) -> list[tuple[str, bool]]:
@@ -59,7 +58,7 @@ class BrokerAdmin:
     def guest_hosts(self) -> tuple[str, ...]:
         return self._broker().settings.guest_hosts
 
-    def check(self) -> "Iterator[Finding]":
+    def check(self) -> Iterator["Finding"]:
         """Check that the queues exist and are configured correctly."""
         from orderwright.application.doctor.findings import Finding
         from orderwright.infrastructure.messaging.rabbitmq_health import inspect_amqp

@@ -179,10 +179,10 @@ class AmqpConnection(BrokerConnection):
         channel.queue_declare(queue=queue, durable=True, auto_delete=False, arguments=arguments)
         channel.close()
 
-    @property
-    def server_properties(self) -> dict[str, Untyped]:
-        """The properties that the node reported during the handshake."""
-        return dict(self._raw.server_properties)
+    def describe_node(self) -> str:
+        """Return the product, version and cluster that the node reported during the handshake."""
+        server = self._raw.server_properties
+        return f"{server.get('product', '?')} {server.get('version', '?')}, cluster {server.get('cluster_name', '?')}"
 
     def depth(self, queue: str) -> int | None:
         """Return the message count, or None if the queue is missing.

@@ -272,7 +272,13 @@ class KombuConsumer:
         self._connection = connection = self._new_connection()
         session = Session(connection, self._waker, handlers)
         try:
-            self._serve(session)
+            session.open(self._queues, prefetch=self._prefetch)
+            self.connected = True
+            while not self._stopping.is_set():
+                reach("consuming")
+                self.last_loop_at = monotonic()
+                session.run_once(paused=self._paused)
+            session.close()
         except Exception as error:  # noqa: BLE001 - reconnect after any error
             # A stored log record must not hold the exception, whose traceback keeps the connection's buffers alive.
             log.warning("connection to the broker failed: %s: %s", type(error).__name__, str(error))
@@ -281,15 +287,6 @@ class KombuConsumer:
         finally:
             self.connected = False
         return session.delivered > 0
-
-    def _serve(self, session: Session) -> None:
-        session.open(self._queues, prefetch=self._prefetch)
-        self.connected = True
-        while not self._stopping.is_set():
-            reach("consuming")
-            self.last_loop_at = monotonic()
-            session.run_once(paused=self._paused)
-        session.close()
 
 
 def _bytes(body: Untyped) -> bytes:

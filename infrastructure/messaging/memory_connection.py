@@ -6,7 +6,6 @@ that consumer's unacknowledged messages. When a message arrives, the broker noti
 Each URL path has its own queues. For example, `memory:///a` and `memory:///b` are independent brokers.
 """
 
-import threading
 from collections.abc import Callable, Sequence
 from queue import Queue
 from typing import ClassVar
@@ -21,7 +20,6 @@ class QueueRegistry:
     """The queues of one namespace and the listeners to notify of new messages."""
 
     _namespaces: ClassVar[dict[str, "QueueRegistry"]] = {}
-    _lock: ClassVar[threading.Lock] = threading.Lock()
 
     def __init__(self) -> None:
         self.queues: dict[str, Queue[Untyped]] = {}
@@ -29,8 +27,7 @@ class QueueRegistry:
 
     @classmethod
     def named(cls, name: str) -> "QueueRegistry":
-        with cls._lock:
-            return cls._namespaces.setdefault(name, cls())
+        return cls._namespaces.setdefault(name, cls())  # `setdefault` is atomic
 
     def notify(self) -> None:
         for listener in tuple(self.listeners.values()):
@@ -61,14 +58,14 @@ class MemoryConnection(VirtualConnection):
     transport_class = Transport
 
     def depth(self, queue: str) -> int | None:
-        waiting = self.channel.registry.queues.get(queue)
+        waiting = self.channel.queues.get(queue)
         return None if waiting is None else waiting.qsize()
 
     def drop_one(self, queue: str) -> None:
-        self.channel.registry.queues.pop(queue, None)
+        self.channel.queues.pop(queue, None)
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        unroutable = [message for message in messages if message.queue not in self.channel.registry.queues]
+        unroutable = [message for message in messages if message.queue not in self.channel.queues]
         for message in messages:
             if message not in unroutable:
                 self.put(message)

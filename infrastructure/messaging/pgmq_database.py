@@ -52,7 +52,9 @@ class SingleConnectionPool:
         self.is_pooled = False
 
     def open(self) -> None:
-        connection = postgres_failover.Primary.connect(dsn_with_defaults(self._settings), autocommit=True)
+        connect_timeout = str(max(2, round(self._settings.connect_timeout_s)))  # libpq's minimum is 2
+        dsn = postgres_failover.build_dsn(self._settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})
+        connection = postgres_failover.Primary.connect(dsn, autocommit=True)
         self._connection = connection
         with self.connection():
             postgres_failover.register_connection(connection, self._settings.postgres_dsn)
@@ -115,9 +117,3 @@ class SingleConnectionPool:
             raise psycopg.OperationalError("the connection is closed")
         postgres_failover.reject_stale_primary(self._connection)
         return self._connection
-
-
-def dsn_with_defaults(settings: BrokerSettings) -> str:
-    """Return the current DSN with default timeouts and keepalives added."""
-    connect_timeout = str(max(2, round(settings.connect_timeout_s)))  # libpq's minimum is 2
-    return postgres_failover.build_dsn(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})

@@ -80,12 +80,8 @@ class Channel(kombu_pgmq.Channel):
 
     def __init__(self, connection: Untyped, **kwargs: Untyped) -> None:
         super().__init__(connection, **kwargs)  # type: ignore[no-untyped-call]
+        self.link: SingleConnectionPool = connection.link
         self.outbox: dict[str, list[Jsonb]] = defaultdict(list)
-
-    @property
-    def link(self) -> SingleConnectionPool:
-        link: SingleConnectionPool = self.connection.link
-        return link
 
     # Queues
 
@@ -101,15 +97,6 @@ class Channel(kombu_pgmq.Channel):
             )
         if not self._has_queue(queue):
             self.pgmq.create_queue(queue)
-
-    def drop(self, queue: str) -> None:
-        self.link.execute(DROP, [queue])
-
-    def drop_abandoned_queues(self, older_than_s: float) -> int:
-        """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
-        old = self.link.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLY_PREFIX, older_than_s]).fetchall()
-        locks = [{"queue": queue, "reader": CONSUMER_LOCK_CLASS} for (queue,) in old]
-        return sum(self.link.execute(DROP_IF_UNLOCKED, lock).rowcount for lock in locks)
 
     def _size(self, queue: str) -> int:
         row = self.link.execute(LENGTH, [queue]).fetchone()
@@ -167,10 +154,9 @@ class Channel(kombu_pgmq.Channel):
 
     def acknowledge(self, messages: Sequence[Message]) -> None:
         for queue, done in _by_queue(messages).items():
+            ids = [message.delivery_info["pgmq_msg_id"] for message in done]
             with self.link.connection() as connection:
-                self.pgmq.delete_batch(
-                    queue, [message.delivery_info["pgmq_msg_id"] for message in done], conn=connection
-                )
+                self.pgmq.delete_batch(queue, ids, conn=connection)
             for message in done:
                 self.qos.ack(message.delivery_tag)
                 message._state = "ACK"  # noqa: SLF001 - what Message.ack does
@@ -184,18 +170,10 @@ class Channel(kombu_pgmq.Channel):
         else:
             self.acknowledge([message])
 
-    def requeue_all(self) -> None:
-        """Requeue all unacknowledged messages now instead of waiting for their visibility timeout."""
+    def hide_unacknowledged(self, seconds: int) -> None:
+        """Set the visibility timeout of all unacknowledged messages. Zero requeues them now."""
         self.qos._flush()  # noqa: SLF001 - acknowledged ones are only marked until the next append
-        self._set_visibility(list(self.qos._delivered.values()), 0)  # noqa: SLF001
-
-    def extend_visibility(self) -> None:
-        """Extend the visibility timeout of unacknowledged messages.
-
-        Otherwise PGMQ would redeliver them, and their delivery count would suggest that they crash their consumers.
-        """
-        self.qos._flush()  # noqa: SLF001
-        self._set_visibility(list(self.qos._delivered.values()), self.visibility_timeout)  # noqa: SLF001
+        self._set_visibility(list(self.qos._delivered.values()), seconds)  # noqa: SLF001
 
     def _set_visibility(self, messages: Sequence[Message], seconds: int) -> None:
         for queue, held in _by_queue(messages).items():
@@ -298,10 +276,14 @@ class PgmqConnection(VirtualConnection):
             return None
 
     def drop_one(self, queue: str) -> None:
-        self.channel.drop(queue)
+        self.channel.link.execute(DROP, [queue])
 
     def drop_abandoned_queues(self) -> int:
-        return int(self.channel.drop_abandoned_queues(self.settings.replies_expire_s))
+        """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
+        link: SingleConnectionPool = self.channel.link
+        old = link.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLY_PREFIX, self.settings.replies_expire_s]).fetchall()
+        locks = [{"queue": queue, "reader": CONSUMER_LOCK_CLASS} for (queue,) in old]
+        return sum(link.execute(DROP_IF_UNLOCKED, lock).rowcount for lock in locks)
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         for message in messages:
@@ -319,10 +301,13 @@ class PgmqConnection(VirtualConnection):
         return int(message.delivery_info["read_ct"])
 
     def heartbeat(self) -> None:
-        """Extend the visibility timeout of unacknowledged messages well before it expires."""
+        """Extend the visibility timeout of unacknowledged messages well before it expires.
+
+        Otherwise PGMQ would redeliver them, and their delivery count would suggest that they crash their consumers.
+        """
         if self.consuming and monotonic() >= self._next_extension:
             self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
-            self.channel.extend_visibility()
+            self.channel.hide_unacknowledged(self.channel.visibility_timeout)
 
     def fileno(self) -> int:
         return int(self.transport.link.fileno())
@@ -333,7 +318,7 @@ class PgmqConnection(VirtualConnection):
     def close(self) -> None:
         try:
             if self.consuming and self.channel is not None:
-                self.channel.requeue_all()
+                self.channel.hide_unacknowledged(0)
         except psycopg.Error:  # the messages are redelivered after the visibility timeout
             pass
         finally:

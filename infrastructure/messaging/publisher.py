@@ -101,12 +101,9 @@ class KombuPublisher:
         except (Misconfigured, Poison, BrokerUnavailable):
             raise
         except Exception as error:
-            self._discard()
+            connection, self._connection = self._connection, None
+            if connection is not None:
+                connection.mark_node_failed()
+                connection.collect()
             timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))
             raise ConnectionLost(f"{type(error).__name__}: {error}", retryable=was_open and not timed_out) from error
-
-    def _discard(self) -> None:
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.mark_node_failed()
-            connection.collect()

@@ -52,7 +52,7 @@ def _check_nodes(settings: BrokerSettings) -> Iterator[Finding]:
         connection = AmqpConnection(replace(settings, url=node), consuming=False)
         try:
             connection.open()
-            yield Finding.ok(f"node {host_and_port(node)}", _product(connection))
+            yield Finding.ok(f"node {host_and_port(node)}", connection.describe_node())
         except (OSError, amqp.exceptions.AMQPError) as error:
             why, fix = f"{type(error).__name__}: {error}", "run `rabbitmq-diagnostics check_running` on that host"
             yield Finding.fail(f"node {host_and_port(node)}", why, fix=fix)
@@ -69,11 +69,6 @@ def _check_queues(connection: AmqpConnection, queues: Sequence[str]) -> Iterator
     except TimeoutError:
         why, fix = "the broker did not respond in time", "start any stopped node, then repeat the check"
         yield Finding.fail("remaining checks", why, fix=fix)
-
-
-def _product(connection: AmqpConnection) -> str:
-    server = connection.server_properties
-    return f"{server.get('product', '?')} {server.get('version', '?')}, cluster {server.get('cluster_name', '?')}"
 
 
 def _check_queue(connection: AmqpConnection, queue: str) -> Finding:
@@ -142,9 +137,8 @@ def _check_dead_lettering(connection: AmqpConnection) -> Finding:
         why = f"a rejected test message did not reach the dead-letter queue in {PROBE_S:g} s"
         fix = "rabbitmqctl enable_feature_flag all"
         return Finding.fail("dead letters", why, fix=fix)
-    return Finding.ok(
-        "dead letters", f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s"
-    )
+    why = f"a rejected test message arrived in the dead-letter queue after {arrived_s:.2f} s"
+    return Finding.ok("dead letters", why)
 
 
 def _time_dead_lettering(channel: Untyped, probe: str, dead: str) -> float | None:

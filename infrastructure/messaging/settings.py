@@ -59,19 +59,20 @@ class BrokerSettings:
     @property
     def kind(self) -> Literal["amqp", "memory", "pgmq"]:
         scheme = urlsplit(self.url).scheme
-        try:
-            return KIND_BY_SCHEME[scheme]
-        except KeyError:
+        if scheme not in KIND_BY_SCHEME:
             raise Misconfigured(
                 f"unsupported broker URL scheme {scheme!r}: use pgmq://, amqp://, amqps:// or memory:// "
                 "(other transports lose messages when a worker is killed)"
-            ) from None
+            )
+        return KIND_BY_SCHEME[scheme]
 
     @property
     def current_url(self) -> str:
         """The URL, re-read if file-backed. An invalid URL is ignored, and changing the scheme requires a restart."""
         latest = reload_secret(self.url)
-        return latest if _is_compatible(latest, self.url) else self.url
+        scheme = self.url.partition("://")[0]
+        is_compatible = latest.startswith(f"{scheme}://") and (scheme != "pgmq" or _is_valid_dsn(_as_libpq(latest)))
+        return latest if is_compatible else self.url
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -133,11 +134,6 @@ def check_nodes(settings: BrokerSettings) -> None:
     for name, path in configured.items():
         if not path.is_file():
             raise Misconfigured(f"{name}: there is no file {path}")
-
-
-def _is_compatible(latest: str, original: str) -> bool:
-    scheme = original.partition("://")[0]
-    return latest.startswith(f"{scheme}://") and (scheme != "pgmq" or _is_valid_dsn(_as_libpq(latest)))
 
 
 def _as_libpq(url: str) -> str:

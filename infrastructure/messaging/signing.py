@@ -72,9 +72,8 @@ class Keyring:
     def dead_letter_signature_error(self, dead_letter: Inbound) -> str | None:
         """Return a dead letter's signature error, if any. One moved by the broker is signed for its original queue."""
         original_queue = dead_letter.headers.get("x-first-death-queue")
-        return self.signature_error(
-            replace(dead_letter, queue=original_queue) if isinstance(original_queue, str) else dead_letter
-        )
+        as_signed = replace(dead_letter, queue=original_queue) if isinstance(original_queue, str) else dead_letter
+        return self.signature_error(as_signed)
 
     def _current(self) -> Mapping[str, bytes]:
         with self._lock:

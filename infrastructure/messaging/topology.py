@@ -101,12 +101,6 @@ def definitions(
     }
 
 
-def password_hash(password: str) -> str:
-    """Hash a password in RabbitMQ's `rabbit_password_hashing_sha256` format."""
-    salt = secrets.token_bytes(4)
-    return base64.b64encode(salt + hashlib.sha256(salt + password.encode()).digest()).decode()
-
-
 def _policy(settings: BrokerSettings, *, dead: bool) -> Arguments:
     """Return the limits of a queue. A full queue rejects new messages.
 
@@ -124,16 +118,16 @@ def _policy(settings: BrokerSettings, *, dead: bool) -> Arguments:
     }
 
 
-def _as_policy(
-    settings: BrokerSettings, vhost: str, name: str, queues: Sequence[str], *, dead: bool
-) -> dict[str, object]:
+def _as_policy(settings: BrokerSettings, vhost: str, name: str, queues: Sequence[str], *, dead: bool) -> Arguments:
     limits = _policy(settings, dead=dead) | {"max-length": settings.max_length}
     scope = {"vhost": vhost, "name": name, "pattern": _one_of(queues), "apply-to": "queues", "priority": 10}
     return {**scope, "definition": limits}
 
 
 def _user(role: str, password: str) -> dict[str, object]:
-    hashed = {"password_hash": password_hash(password), "hashing_algorithm": "rabbit_password_hashing_sha256"}
+    salt = secrets.token_bytes(4)
+    password_hash = base64.b64encode(salt + hashlib.sha256(salt + password.encode()).digest()).decode()
+    hashed = {"password_hash": password_hash, "hashing_algorithm": "rabbit_password_hashing_sha256"}
     return {"name": USER.format(role=role), "tags": [], **hashed}
 
 

@@ -80,8 +80,10 @@ def decode_wakeups(body: bytes) -> WakeUpBatch:
     try:
         payload = _Payload.model_validate_json(body)
     except ValidationError as invalid:
+        error = invalid.errors(include_input=False, include_url=False, include_context=False)[0]
+        location = ".".join(ascii(part)[:40] for part in error["loc"]) or "document"
         raise UndecodableMessage(
-            f"the message that notifies workers of ready jobs is invalid: {_first_error(invalid)}"
+            f"the message that notifies workers of ready jobs is invalid: {location}: {error['type']}"
         ) from None
     return WakeUpBatch(step=payload.step, orders=payload.orders)
 
@@ -95,12 +97,6 @@ def validate_wakeups(body: bytes) -> str:
     if batch.step not in set(Step):
         raise CommandRefused(f"step {batch.step!r} is unknown to this version of Orderwright")
     return f"would notify the workers to run the {batch.step} step for {len(batch.orders)} orders"
-
-
-def _first_error(invalid: ValidationError) -> str:
-    error = invalid.errors(include_input=False, include_url=False, include_context=False)[0]
-    location = ".".join(ascii(part)[:40] for part in error["loc"]) or "document"
-    return f"{location}: {error['type']}"
 
 
 def split_into_batches(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
