@@ -34,7 +34,10 @@ def main(arguments: list[str] | None = None) -> int:
     )
     options = parser.parse_args(arguments)
     try:
-        behavior = _parse_behavior(options.config, options.latency_ms)
+        fields = json.loads(options.config)
+        if options.latency_ms is not None:
+            fields["latency"] = {"fixed_ms": options.latency_ms}
+        behavior = Behavior.model_validate_json(json.dumps(fields))
     except ValueError as error:
         parser.error(f"--config: {error}")
     config = SimulatorConfig(
@@ -50,13 +53,6 @@ def main(arguments: list[str] | None = None) -> int:
         sys.stderr.write(f"simulator: {error}\n")
         return 1
     return 0
-
-
-def _parse_behavior(text: str, latency_ms: int | None) -> Behavior:
-    config = json.loads(text)
-    if latency_ms is not None:
-        config["latency"] = {"fixed_ms": latency_ms}
-    return Behavior.model_validate_json(json.dumps(config))
 
 
 if __name__ == "__main__":

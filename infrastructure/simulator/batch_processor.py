@@ -188,7 +188,10 @@ class BatchProcessor:
         return self._reply(call, response.status, _json(response.body), fault)
 
     def _read(self, call: StatusLookup | Query) -> Reply:
-        fault = self._read_fault(call)
+        read_key = (call.operation, call.subject)
+        fault = self.behavior.fault(self._seed, *read_key, self._failed_reads[read_key] + 1)
+        if fault is not None:  # reads have no idempotency record, so count attempts here to let retries differ
+            self._failed_reads[read_key] += 1
         if fault in FAULTS_BEFORE_EXECUTION:
             return self._error_reply(fault)
         if isinstance(call, StatusLookup):
@@ -196,14 +199,6 @@ class BatchProcessor:
         else:
             response = call.perform(self.context(call.subject), call.subject)
         return self._reply(call, response.status, _json(response.body), fault)
-
-    def _read_fault(self, call: StatusLookup | Query) -> Fault | None:
-        """Select a fault for a read. Reads have no idempotency record, so count attempts here to let retries differ."""
-        read_key = (call.operation, call.subject)
-        fault = self.behavior.fault(self._seed, *read_key, self._failed_reads[read_key] + 1)
-        if fault is not None:
-            self._failed_reads[read_key] += 1
-        return fault
 
     def _look_up_status(self, lookup: StatusLookup) -> OperationResult:
         now_ms = self._clock_ms()

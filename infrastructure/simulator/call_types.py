@@ -90,13 +90,10 @@ class StatusLookup:
 class Query:
     """A read of a parcel's or a pick's status."""
 
+    service: str
     operation: Operation
     subject: str
     perform: Callable[[RequestContext, str], OperationResult]
-
-    @property
-    def service(self) -> str:
-        return "carrier" if self.operation == "track" else "warehouse"
 
 
 Call = Mutation | StatusLookup | Query

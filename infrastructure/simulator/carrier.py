@@ -46,10 +46,6 @@ def buy_label(context: RequestContext, body: Label, *, is_return: bool = False) 
     return success("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency, **extra)
 
 
-def buy_return_label(context: RequestContext, body: Label) -> OperationResult:
-    return buy_label(context, body, is_return=True)
-
-
 def with_label_file(response: bytes, size: int) -> bytes:
     """Replace the placeholder with a file of `size` bytes. Storing each file in the ledger would slow a load test."""
     return response.replace(_FILE_PLACEHOLDER, _random_file_base64(size))

@@ -55,12 +55,10 @@ def authorize(context: RequestContext, body: Authorization) -> OperationResult:
 
 
 def capture(context: RequestContext, body: Capture) -> OperationResult:
-    row = _find_authorization(context, body.authorization)
-    if row is None:
-        return rejection("unknown_authorization")
+    row = _open_authorization(context, body.authorization)
+    if isinstance(row, OperationResult):
+        return row
     order_id, amount, currency, captured, *_ = row
-    if (code := _rejection_code(context, row)) is not None:
-        return rejection(code)
     if body.currency != currency:
         return rejection("currency_mismatch")
     if captured + body.amount > amount:
@@ -81,12 +79,10 @@ def capture(context: RequestContext, body: Capture) -> OperationResult:
 
 
 def void(context: RequestContext, body: Void) -> OperationResult:
-    row = _find_authorization(context, body.authorization)
-    if row is None:
-        return rejection("unknown_authorization")
+    row = _open_authorization(context, body.authorization)
+    if isinstance(row, OperationResult):
+        return row
     order_id, amount, currency, captured, *_ = row
-    if (code := _rejection_code(context, row)) is not None:
-        return rejection(code)
     if captured == amount:
         return rejection("nothing_to_void")
     reference = context.reference("void")
@@ -150,17 +146,16 @@ def list_transactions(ledger: Ledger, cursor: str, since: str | None = None) -> 
     return {"movements": movements, "next": _next_cursor(operation, rows)}
 
 
-def _find_authorization(context: RequestContext, reference: str) -> Row | None:
-    """Return the authorization, after recording its expiry if that has passed."""
+def _open_authorization(context: RequestContext, reference: str) -> Row | OperationResult:
+    """Return the authorization, or the rejection if it is unknown or has ended. Record an expiry that has passed."""
     context.ledger.run("add_expiry", reference=reference, now=context.now_ms)
-    return context.ledger.row("find_authorization", reference=reference)
-
-
-def _rejection_code(context: RequestContext, row: Row) -> str | None:
+    row = context.ledger.row("find_authorization", reference=reference)
+    if row is None:
+        return rejection("unknown_authorization")
     *_, voided_at, expires_ms = row
     if voided_at is not None:
-        return "authorization_voided"
-    return "authorization_expired" if context.now_ms >= expires_ms else None
+        return rejection("authorization_voided")
+    return rejection("authorization_expired") if context.now_ms >= expires_ms else row
 
 
 def _decline(context: RequestContext, body: Authorization) -> tuple[str, bool] | None:

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import parse_qsl, unquote
 
@@ -58,7 +59,7 @@ _ROUTES: dict[str, _Route] = {
     "/payments/voids": _Route("void", request_bodies.Void, payments.void),
     "/payments/refunds": _Route("refund", request_bodies.Refund, payments.refund),
     "/carrier/labels": _Route("label", request_bodies.Label, carrier.buy_label),
-    "/carrier/return-labels": _Route("label", request_bodies.Label, carrier.buy_return_label),
+    "/carrier/return-labels": _Route("label", request_bodies.Label, partial(carrier.buy_label, is_return=True)),
     "/carrier/label-refunds": _Route("refund_label", request_bodies.LabelRefund, carrier.refund_label),
     "/carrier/handovers": _Route("hand_over", request_bodies.HandOver, carrier.hand_over),
     "/warehouse/picks": _Route("pick", request_bodies.Pick, warehouse.pick),
@@ -163,9 +164,11 @@ def _parse_read(request: Request) -> Call | Reply:
         case ["", service, "operations", key] if service in _SERVICES and key:
             call: Call = StatusLookup(service=service, subject=unquote(key))
         case ["", "carrier", "parcels", tracking] if tracking:
-            call = Query(operation="track", subject=unquote(tracking), perform=carrier.track)
+            call = Query(service="carrier", operation="track", subject=unquote(tracking), perform=carrier.track)
         case ["", "warehouse", "picks", reference] if reference:
-            call = Query(operation="follow", subject=unquote(reference), perform=warehouse.pick_status)
+            call = Query(
+                service="warehouse", operation="follow", subject=unquote(reference), perform=warehouse.pick_status
+            )
         case _:
             return error_reply(404, "unknown_path", "path not found")
     return call if request.method == "GET" else _wrong_method("GET")

@@ -150,9 +150,9 @@ class Behavior(StrictModel):
 
     def fault(self, seed: int, operation: Operation, subject: str, attempt: int) -> Fault | None:
         faults = self.faults_of.get(operation, self.faults)
-        return (
-            None if faults is _NO_FAULTS else faults.pick(random_fraction(seed, "fault", operation, subject, attempt))
-        )
+        if faults is _NO_FAULTS:
+            return None
+        return faults.pick(random_fraction(seed, "fault", operation, subject, attempt))
 
     def delay_s(self, seed: int, operation: Operation, subject: str) -> float:
         latency = self.latency_of.get(operation, self.latency)

@@ -31,6 +31,7 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
         return rejection("over_capacity")
     units, missing = [_units_json(line, line.quantity) for line in body.units], _missing(context, body)
     short_immediately = bool(missing) and context.draw("short at once", context.key) < 0.5
+    pick_ms = int(context.behavior.pick_ms + context.behavior.pick_jitter_ms * context.draw("pick", context.key))
     reference = context.reference("pick")
     context.record(
         "add_pick",
@@ -42,7 +43,7 @@ def pick(context: RequestContext, body: Pick) -> OperationResult:
         units=json.dumps(units),
         missing=json.dumps(missing),
         due=int(body.due.timestamp() * 1000),
-        ready_at=context.now_ms if short_immediately else context.now_ms + _pick_ms(context),
+        ready_at=context.now_ms if short_immediately else context.now_ms + pick_ms,
     )
     return success("short", missing=missing) if short_immediately else success("accepted", reference=reference)
 
@@ -103,7 +104,3 @@ def _missing(context: RequestContext, body: Pick) -> list[dict[str, object]]:
 
 def _units_json(units: PickUnits, quantity: int) -> dict[str, object]:
     return {"line": units.line, "sku": units.sku, "quantity": quantity}
-
-
-def _pick_ms(context: RequestContext) -> int:
-    return int(context.behavior.pick_ms + context.behavior.pick_jitter_ms * context.draw("pick", context.key))

@@ -81,7 +81,8 @@ def capture(store: ObjectStore, object_id: str, body: request_bodies.CaptureInte
         raise invalid_request(
             "The amount exceeds the capturable amount", code="amount_too_large", param="amount_to_capture"
         )
-    if not body.final_capture and not _has_multicapture(charge):
+    multicapture = charge["payment_method_details"].get("card", {}).get("multicapture", {})
+    if not body.final_capture and multicapture.get("status") != "available":
         raise invalid_request(
             "final_capture=false needs multicapture, which this payment does not have", param="final_capture"
         )
@@ -225,8 +226,3 @@ def _require_status(intent: StripeObject, states: set[str], action: str) -> None
             code="payment_intent_unexpected_state",
             payment_intent=dict(intent),
         )
-
-
-def _has_multicapture(charge: StripeObject) -> bool:
-    card = charge["payment_method_details"].get("card", {})
-    return bool(card.get("multicapture", {}).get("status") == "available")

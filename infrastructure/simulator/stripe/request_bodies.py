@@ -15,6 +15,8 @@ CaptureMethod = Literal["automatic", "automatic_async", "manual"]
 
 
 class Body(BaseModel):
+    """The parameters that every request accepts."""
+
     model_config = ConfigDict(frozen=True, extra="forbid")
 
     expand: list[str] = []
@@ -173,10 +175,6 @@ class BankAction(Body):
     status: str = "needs_response"
     amount: Amount | None = None
     case_type: str | None = None
-
-
-class NoParameters(Body):
-    """A request with no parameters other than `expand`."""
 
 
 def to_api_error(error: ValidationError, form: dict[str, Any]) -> ApiError:

@@ -89,8 +89,7 @@ class RequestHandler:
         try:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)
-            _authenticate(request)
-            _check_permission(request, self._store.behavior)
+            _check_key(request, self._store.behavior)
             return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
         except ApiError as error:
             return _error_reply(error)
@@ -224,17 +223,15 @@ class _Entry:
     reply: Reply | None = None
 
 
-def _authenticate(request: Request) -> None:
-    if not _KEY.fullmatch(_api_key(request)):
+def _check_key(request: Request, behavior: Behavior) -> None:
+    key = _api_key(request)
+    if not _KEY.fullmatch(key):
         message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
         raise ApiError(401, "invalid_request_error", message, replayable=False)
-
-
-def _check_permission(request: Request, behavior: Behavior) -> None:
     path = request.path.replace("checkout/", "checkout_").replace("radar/", "").replace("invoice_payments", "invoices")
     resource = path.split("/")[2].removesuffix("s")
     permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
-    if _api_key(request).startswith("rk_") and permission in behavior.denied:
+    if key.startswith("rk_") and permission in behavior.denied:
         raise ApiError(403, "invalid_request_error", f"The provided key lacks the 'rak_{permission}' permission.")
 
 

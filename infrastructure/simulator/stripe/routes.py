@@ -26,14 +26,13 @@ def find(method: str, path: str) -> tuple[Route, str] | None:
     """Return the route and object ID for a path under `/v1/`, or None if no route matches."""
     parts = path.split("/")
     object_id = next((part for part in parts if _ID.match(part)), "")
-    route = (_GET_ROUTES if method == "GET" else _POST_ROUTES).get(
-        "/".join("*" if part == object_id else part for part in parts)
-    )
+    pattern = "/".join("*" if part == object_id else part for part in parts)
+    route = (_GET_ROUTES if method == "GET" else _POST_ROUTES).get(pattern)
     return (route, object_id) if route else None
 
 
 def _retrieve_route(kind: str) -> Route:
-    return Route(request_bodies.NoParameters, lambda store, object_id, _: store.get(kind, object_id))
+    return Route(request_bodies.Body, lambda store, object_id, _: store.get(kind, object_id))
 
 
 def _create_route(model: type[request_bodies.Body], create: Callable[..., StripeObject]) -> Route:
@@ -101,8 +100,8 @@ _POST_ROUTES: Mapping[str, Route] = {
     "disputes/*": Route(request_bodies.UpdateDispute, reversals.submit_evidence),
     "checkout/sessions": _create_route(request_bodies.CreateSession, checkout.create),
     "checkout/sessions/*": Route(request_bodies.UpdateSession, checkout.update),
-    "checkout/sessions/*/expire": Route(request_bodies.NoParameters, lambda store, cs, _: checkout.expire(store, cs)),
-    "reviews/*/approve": Route(request_bodies.NoParameters, lambda store, prv, _: radar.approve(store, prv)),
+    "checkout/sessions/*/expire": Route(request_bodies.Body, lambda store, cs, _: checkout.expire(store, cs)),
+    "reviews/*/approve": Route(request_bodies.Body, lambda store, prv, _: radar.approve(store, prv)),
     "customers": _create_route(request_bodies.CreateCustomer, customers.create),
     "payment_methods/*/attach": Route(request_bodies.Attach, customers.attach),
 }
