@@ -11,7 +11,6 @@ from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event import Event
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.values import Units
 
 
@@ -84,8 +83,3 @@ def payload_lines(units: Sequence[Units], view: OrderView) -> list[Line]:
             )
         )
     return result
-
-
-def carrier_name(name: str | None) -> str | None:
-    """Omit the placeholder that is stored when an operator confirms a label purchase."""
-    return name if name and name != MANUAL else None

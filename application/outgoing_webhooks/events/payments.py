@@ -28,13 +28,9 @@ def _payment(envelope: Envelope[Any], view: OrderView) -> PaymentChange | None:
     if not money.amount:
         return None
     reference = getattr(event, "reference", None) or getattr(event, "payment", None)
-    edit = _edit(event, view)
-    return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
-
-
-def _edit(event: object, view: OrderView) -> int | None:
     edits = {decode_id(capture_id(view.order_id, number)): number for number in view.payment.surcharges}
-    return edit_of(event) or edits.get(getattr(event, "fulfillment_id", ""))
+    edit = edit_of(event) or edits.get(getattr(event, "fulfillment_id", ""))
+    return PaymentChange(decode_id(view.order_id), money.amount, money.currency, reference, envelope.parcel, edit)
 
 
 EVENT_TYPES = (

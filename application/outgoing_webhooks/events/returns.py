@@ -3,13 +3,8 @@
 from typing import Any
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.outgoing_webhooks.events.base import (
-    EventType,
-    Line,
-    OrderPayload,
-    carrier_name,
-    payload_lines,
-)
+from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
+from orderwright.application.outgoing_webhooks.events.shipping import carrier_name
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain import returns
 from orderwright.domain.id_encoding import decode_id

@@ -3,16 +3,11 @@
 from typing import Any
 
 from orderwright.application.feed.envelope import Envelope
-from orderwright.application.outgoing_webhooks.events.base import (
-    EventType,
-    Line,
-    OrderPayload,
-    carrier_name,
-    payload_lines,
-)
+from orderwright.application.outgoing_webhooks.events.base import EventType, Line, OrderPayload, payload_lines
 from orderwright.domain import fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.core.manual_responses import MANUAL
 
 
 class Parcel(OrderPayload, frozen=True):
@@ -23,6 +18,11 @@ class Parcel(OrderPayload, frozen=True):
     carrier: str | None
     tracking_number: str | None
     lines: list[Line]
+
+
+def carrier_name(name: str | None) -> str | None:
+    """Omit the placeholder that is stored when an operator confirms a label purchase."""
+    return name if name and name != MANUAL else None
 
 
 def _parcel(envelope: Envelope[Any], view: OrderView) -> Parcel:
