@@ -22,8 +22,7 @@ from orderwright.domain.errors import OrderwrightError
 CHUNK = 262_144
 MAX_LINE_LENGTH = 1_048_576
 
-_UTF8_BOM = codecs.BOM_UTF8
-_BOMS = (_UTF8_BOM, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_BOMS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _COMPRESSED = (b"PK\x03\x04", b"\x1f\x8b")
 _FALLBACK_ENCODING = "cp1252"  # used by Excel and Notepad in Western Europe and the Americas
 # Soft hyphens, zero-width spaces and direction marks. Joiners (U+200C, U+200D) stay: Persian and emoji need them.
@@ -75,7 +74,7 @@ def as_utf8(chunks: Iterable[bytes], encoding: str | None = None) -> Iterator[by
         )
     source_encoding = encoding or detect_encoding(start)
     if codecs.lookup(source_encoding).name in {"utf-8", "utf-8-sig"}:
-        yield start.removeprefix(_UTF8_BOM)
+        yield start.removeprefix(codecs.BOM_UTF8)
         yield from rest
         return
     decoder = codecs.getincrementaldecoder(source_encoding)(errors="replace")

@@ -14,6 +14,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money, format_money, spread
 
 _NEGLIGIBLE_BALANCE = 5  # minor units
+_TIP_NAMES = frozenset({"tip", "trinkgeld", "pourboire", "propina", "mancia", "fooi", "gorjeta"})
 
 
 class TotalMismatch(CommandRefused):
@@ -38,6 +39,10 @@ class ExportedLine:
     text: str = ""
     text_with_variant: str = ""
     weight_g: int = 0
+
+    def is_tip(self) -> bool:
+        """Return whether the line is a tip, which Shopify lists among the products."""
+        return self.digital and not self.sku and self.name.lower() in _TIP_NAMES
 
 
 @dataclass(slots=True, kw_only=True)

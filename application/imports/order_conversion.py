@@ -43,7 +43,6 @@ _POSSIBLE_PICKUP = re.compile(
 _POSSIBLE_EXPRESS = re.compile(r"priority|\brush|urgent|expr[eè]s|next \w+ day|(?<![-\w])([12]|one|two)[ -]?day\b")
 _DAMAGED = "contains U+FFFD, which replaces a character that was lost in a wrong encoding"
 _EXPRESS = re.compile(r"\bexpress|expedited|overnight|(next|same|second|2nd)[ -]?day")
-_TIP_NAMES = frozenset({"tip", "trinkgeld", "pourboire", "propina", "mancia", "fooi", "gorjeta"})
 
 
 class SkipReason(StrEnum):
@@ -215,11 +214,6 @@ def convert(exported: ExportedOrder, options: ImportOptions, reasons: set[SkipRe
     )
 
 
-def is_tip(line: ExportedLine) -> bool:
-    """Return whether the line is a tip, which Shopify lists among the products."""
-    return line.digital and not line.sku and line.name.lower() in _TIP_NAMES
-
-
 def read_service(method: str, options: ImportOptions, *, has_address: bool, is_free: bool) -> tuple[str, bool]:
     """Return the service for the name of a shipping method, and whether the name could also mean another service."""
     if mapped := mapped_service(method, options):
@@ -259,8 +253,8 @@ def _date_field(text: str, at: datetime | None, date_format: str, warnings: list
 def _lines_and_amounts(
     amounts: ExportedAmounts, payer: str, options: ImportOptions, warnings: list[str]
 ) -> dict[str, Any]:
-    amounts.fees += [("Tip", line.amount) for line in amounts.lines if is_tip(line)]
-    amounts.lines = [line for line in amounts.lines if (line.quantity or line.amount) and not is_tip(line)]
+    amounts.fees += [("Tip", line.amount) for line in amounts.lines if line.is_tip()]
+    amounts.lines = [line for line in amounts.lines if (line.quantity or line.amount) and not line.is_tip()]
     order = submission_amounts(amounts)
     order["currency"] = amounts.currency
     order["lines"] = [_line(line, index, options, warnings) for index, line in enumerate(amounts.lines)]

@@ -134,12 +134,10 @@ class TableOrder(ExportedOrder):
     def details(self) -> Details:
         layout, mapping, field = self._layout, self._mapping, self._fields.get
         if self._conflict is not None:
-            advice = (
-                "check whether two orders share an ID. If the value can differ for each item in an order, map "
-                "this column in the [line] section of the mapping file"
-            )
             raise CommandRefused(
-                f"has different values in the order's rows; {advice}", field=layout.names[self._conflict]
+                "has different values in the order's rows; check whether two orders share an ID. If the value can "
+                "differ for each item in an order, map this column in the [line] section of the mapping file",
+                field=layout.names[self._conflict],
             )
         ship_to, method = self._address(layout.ship_to), field("shipping_method", "")
         if self._encoding_guessed:
@@ -206,13 +204,10 @@ class TableOrder(ExportedOrder):
             return rows
         has_total = "total" in layout.order
         if not (has_total or self._mapping.fill_down or all(row[layout.id_column] for row in rows)):
-            advice = (
-                "enter the row's order ID, or set fill_down = true in the mapping file to copy missing IDs from "
-                "the row above"
-            )
             raise CommandRefused(
                 "is empty in the row after this order, so the importer cannot tell whether that row belongs to "
-                f"the order; {advice}",
+                "the order; enter the row's order ID, or set fill_down = true in the mapping file to copy missing IDs "
+                "from the row above",
                 field=layout.names[layout.id_column],
             )
         if "line_id" in layout.line and all(row[layout.line["line_id"][0]] for row in rows):

@@ -3,13 +3,7 @@
 from functools import cached_property
 
 from orderwright.application.imports.amount_inference import ExportedAmounts, ExportedLine, TotalMismatch
-from orderwright.application.imports.order_conversion import (
-    REMOVED_LINE_STATUSES,
-    Details,
-    ExportedOrder,
-    SkipReason,
-    is_tip,
-)
+from orderwright.application.imports.order_conversion import REMOVED_LINE_STATUSES, Details, ExportedOrder, SkipReason
 from orderwright.application.imports.value_parsers import JsonObject, parse_currency
 from orderwright.domain.errors import CommandRefused
 
@@ -81,7 +75,7 @@ class ShopifyOrder(ExportedOrder):
             currency=self._currency,
             lines=lines,
             fees=[
-                ("Tip", 0 if any(map(is_tip, lines)) else self._money(order, "total_tip_received")),
+                ("Tip", 0 if any(line.is_tip() for line in lines) else self._money(order, "total_tip_received")),
                 ("Duties", 0 if order.flag("duties_included") else self._money(order, "current_total_duties")),
                 ("Additional fees", self._money(order, "current_total_additional_fees")),
             ],

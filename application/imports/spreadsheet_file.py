@@ -22,6 +22,10 @@ REASON_COLUMN = "Rejection reason"
 
 Rows = Iterator[tuple[int, list[str]]]
 
+_NO_SHIPPING_STATUS = (
+    "the file may not say which orders have shipped; remove the orders that you shipped without Orderwright, or they "
+    "ship again"
+)
 _MAX_SAMPLES = 1_000
 _TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?|", re.IGNORECASE)
 _NUMBER = re.compile(r"[-+][0-9.,]+")
@@ -46,12 +50,7 @@ class TableFile(OrderFile):
             groups.load(self._keyed(rows, table))
         self.warnings = tuple(table.warnings)
         if not mapping.require and set(mapping.skip.get(SkipReason.FULFILLED, ())) <= set(mapping.optional):
-            self.warnings += (
-                (
-                    "the file may not say which orders have shipped; remove the orders that you shipped without "
-                    "Orderwright, or they ship again"
-                ),
-            )
+            self.warnings += (_NO_SHIPPING_STATUS,)
 
     def convert(self, record: bytes) -> ShopOrder:
         rows = orjson.loads(record)
