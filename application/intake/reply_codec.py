@@ -10,11 +10,6 @@ from orderwright.application.submission import FieldError
 from orderwright.domain.errors import UndecodableMessage
 
 
-class _Error(BaseModel):
-    field: str
-    reason: str
-
-
 class _Reply(BaseModel):
     """The reply format. Unknown fields are ignored, because a newer intake worker may add some."""
 
@@ -22,7 +17,7 @@ class _Reply(BaseModel):
 
     order_id: str | None
     status: Literal["accepted", "already_known", "refused"]
-    errors: Annotated[list[_Error], Field(max_length=100)] = []
+    errors: Annotated[list[FieldError], Field(max_length=100)] = []
 
 
 def encode_outcome(outcome: Outcome) -> bytes:
@@ -40,7 +35,6 @@ def decode_outcome(body: bytes) -> Outcome:
     except ValidationError:
         raise UndecodableMessage("the message is not a valid reply to an order submission") from None
     if reply.status == "refused":
-        errors = tuple(FieldError(field=error.field, reason=error.reason) for error in reply.errors)
-        return Refused(order_id=reply.order_id, errors=errors)
+        return Refused(order_id=reply.order_id, errors=tuple(reply.errors))
     kind = Accepted if reply.status == "accepted" else AlreadyKnown
     return kind(order_id=reply.order_id or "")
