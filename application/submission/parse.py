@@ -147,12 +147,15 @@ def has_duplicate_keys(raw: bytes, order: OrderSubmission) -> bool:
 
     The pipeline rejects such an order, because JSON parsers disagree on which of the values to use.
     """
-    return raw.count(b":") > _field_count(order) and _has_duplicates(raw)
-
-
-def _field_count(order: OrderSubmission) -> int:
     parts = [order, *order.lines, *order.fees, *order.settled, order.ship_to, order.bill_to, order.payment]
-    return len(order.fields) + sum([len(part.model_fields_set) for part in parts if part])
+    field_count = len(order.fields) + sum([len(part.model_fields_set) for part in parts if part])
+    if raw.count(b":") <= field_count:
+        return False
+    try:
+        json.loads(raw, object_pairs_hook=_require_unique)
+    except (_DuplicateKeyError, RecursionError):  # only a value shadowed by a duplicate key can be nested this deeply
+        return True
+    return False
 
 
 class _DuplicateKeyError(Exception):
@@ -162,11 +165,3 @@ class _DuplicateKeyError(Exception):
 def _require_unique(pairs: Sequence[tuple[str, Any]]) -> None:
     if len({key for key, _ in pairs}) < len(pairs):
         raise _DuplicateKeyError
-
-
-def _has_duplicates(raw: bytes) -> bool:
-    try:
-        json.loads(raw, object_pairs_hook=_require_unique)
-    except (_DuplicateKeyError, RecursionError):  # only a value shadowed by a duplicate key can be nested this deeply
-        return True
-    return False

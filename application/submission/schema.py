@@ -7,14 +7,15 @@ The models validate only individual fields. To validate a whole order, call `par
 directly.
 """
 
+import re
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Annotated
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainValidator, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
-from orderwright.application.submission.timestamps import TIMESTAMP_PATTERN, parse_timestamp
+from orderwright.application.time_input import start_of_day
 from orderwright.domain import id_encoding
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.currencies import EXPONENTS
@@ -31,6 +32,7 @@ TEXT_PATTERN = rf"^[^{_FORBIDDEN}]*[^\s{_FORBIDDEN}][^{_FORBIDDEN}]*$"
 LABEL_PATTERN = rf"^[^@{_FORBIDDEN}]*[^@\s{_FORBIDDEN}][^@{_FORBIDDEN}]*$"
 EMAIL_PATTERN = rf"^[^@\s{_FORBIDDEN}]+@[^@\s{_FORBIDDEN}]+$"
 LANGUAGE_PATTERN = r"^[A-Za-z]{2,3}([-_][A-Za-z0-9]{1,8}){0,4}$"
+TIMESTAMP_PATTERN = r"^\d{4}-\d\d-\d\d([Tt ]\d\d:\d\d(:\d\d([.,]\d{1,9})?)? ?([Zz]|[+-]\d\d:?\d\d))?$"
 
 MAX_LINES = 10_000
 MAX_PARTS = 20
@@ -39,6 +41,37 @@ MAX_WEIGHT = 10**9
 MAX_QUANTITY = 1_000_000
 MAX_AMOUNT = 10**12
 MAX_TOTAL = 10**15
+
+_TIME_FORMAT = "must be a date such as 2026-12-24, or a timestamp with a UTC offset such as 2026-12-24T18:00:00+01:00"
+_TIMESTAMP = re.compile(
+    r"(\d{4}-\d\d-\d\d)(?:[Tt ](\d\d:\d\d(?::\d\d)?)(?:[.,]\d{1,9})? ?([Zz]|[+-]\d\d:?\d\d))?", re.ASCII
+)
+_YEARS = range(1970, 2100)
+_DATE_ONLY = "date only"
+
+
+def parse_timestamp(value: object) -> datetime:
+    """Parse RFC 3339 and close variants into UTC, truncated to whole seconds.
+
+    A date without a time becomes midnight UTC, marked for `localize`. This keeps the order's content hash independent
+    of the `time_zone` setting.
+    """
+    match = _TIMESTAMP.fullmatch(value) if isinstance(value, str) else None
+    if match is None:
+        raise PydanticCustomError("timestamp", _TIME_FORMAT)
+    day, time, offset = match.groups()
+    try:
+        timestamp = datetime.fromisoformat(f"{day}T{time or '00:00'}{(offset or 'Z').upper()}").astimezone(UTC)
+    except (ValueError, OverflowError):
+        raise PydanticCustomError("timestamp", _TIME_FORMAT) from None
+    if timestamp.year not in _YEARS:
+        raise PydanticCustomError("timestamp", f"must be between the years {_YEARS[0]} and {_YEARS[-1]}")
+    return timestamp if time else timestamp.replace(tzinfo=timezone(timedelta(0), _DATE_ONLY))
+
+
+def localize(timestamp: datetime | None, zone: tzinfo) -> datetime | None:
+    """Resolve a date that was submitted without a time to the start of that day in `zone`."""
+    return start_of_day(timestamp.date(), zone) if timestamp and timestamp.tzname() == _DATE_ONLY else timestamp
 
 
 def _validate_currency(code: str) -> str:

@@ -15,8 +15,7 @@ import orjson
 from msgspec.structs import replace
 
 from orderwright.application.ports.encryption import CustomerKey, wrap_unencrypted
-from orderwright.application.submission.schema import MAX_LINES, MAX_QUANTITY, Line, OrderSubmission, ShipTo
-from orderwright.application.submission.timestamps import localize
+from orderwright.application.submission.schema import MAX_LINES, MAX_QUANTITY, Line, OrderSubmission, ShipTo, localize
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import id_encoding
 from orderwright.domain.bundles import Recipes, expand_lines
