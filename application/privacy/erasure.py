@@ -20,16 +20,10 @@ from orderwright.application.ports.dead_letters import (
     FilterTerm,
     RejectedMessage,
 )
+from orderwright.application.privacy import dead_letter_search
 from orderwright.application.privacy.customer_keys import CustomerMatch, EmailLinks, Keys
 from orderwright.application.privacy.customer_orders import OrderReader
-from orderwright.application.privacy.dead_letter_search import (
-    BATCH_SIZE,
-    MessageMatch,
-    find_messages,
-    messages,
-    parts_of,
-    select,
-)
+from orderwright.application.privacy.dead_letter_search import MessageMatch
 from orderwright.application.privacy.erasure_log import Erasure, ErasureLog, order_fingerprint
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
@@ -136,7 +130,7 @@ class Eraser:
         if blockers := [reason for order in activity for reason in order.blockers]:
             raise CommandRefused(f"the customer's personal data cannot be erased yet: {summarize(blockers)}")
         people = {decode_id(order.order_id): order.person for order in orders}
-        found = find_messages(self.dead_letters, customer, people, confirmed)
+        found = dead_letter_search.find_messages(self.dead_letters, customer, people, confirmed)
         entry = Erasure(
             owners=customer.owners,
             identifiers=customer.identifiers,
@@ -176,7 +170,7 @@ class Eraser:
 
     def _erase_messages(self, matches: Sequence[MessageMatch]) -> tuple[int, dict[int, int]]:
         open_letters, remainders = 0, {}
-        for batch in batches(matches, BATCH_SIZE):
+        for batch in batches(matches, dead_letter_search.BATCH_SIZE):
             digests = {match.id: match.digests for match in batch}
             records = self.dead_letters.get(list(digests))
             unresolved = [record for record in records if record.state is DeadLetterState.OPEN]
@@ -248,7 +242,7 @@ class _Customer:
 
 def _remainder(record: DeadLetterRecord, erased: Collection[str]) -> RejectedMessage | None:
     """Return the other people's orders as JSON Lines, without the headers, which may identify the erased person."""
-    kept = [part for part in parts_of(record) if part.digest() not in erased]
+    kept = [part for part in dead_letter_search.parts_of(record) if part.digest() not in erased]
     if not kept or record.is_erased:
         return None
     body = b"\n".join(b" ".join(part.content().splitlines()) for part in kept)
@@ -266,9 +260,9 @@ def _remainder(record: DeadLetterRecord, erased: Collection[str]) -> RejectedMes
 def _old_messages(eraser: Eraser, before: datetime) -> tuple[list[MessageMatch], list[str]]:
     """Return the resolved messages, and a refusal for each open one, which may be an order that was paid for."""
     matches, unresolved = [], []
-    for record in messages(eraser.dead_letters, FilterTerm("until", (before,))):
+    for record in dead_letter_search.messages(eraser.dead_letters, FilterTerm("until", (before,))):
         if record.state is DeadLetterState.OPEN:
             unresolved.append(f"dead letter {record.id} is open; retry or discard it")
-        elif match := select(record, lambda _part: True):
+        elif match := dead_letter_search.select(record, lambda _part: True):
             matches.append(match)
     return matches, unresolved

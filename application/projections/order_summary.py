@@ -375,9 +375,7 @@ def _parcel_status_changed(row: OrderSummary, number: int, event: ParcelStatusEv
     if state := _STATES.get(type(event)):
         parcel["state"] = state
     match event:
-        case parcels.LabelPurchased(carrier=carrier, tracking=tracking):
-            parcel.update(carrier=carrier, tracking=tracking)
-        case parcels.TrackingNamed() | parcels.TrackingCorrected():
+        case parcels.LabelPurchased() | parcels.TrackingNamed() | parcels.TrackingCorrected():
             parcel.update(carrier=event.carrier, tracking=event.tracking)
         case parcels.PickStarted(due=due):
             parcel["due"] = due.isoformat()

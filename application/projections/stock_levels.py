@@ -60,11 +60,9 @@ def stock_key(envelope: EventEnvelope) -> StockKey:
 
 def backorder_key_of(envelope: EventEnvelope) -> BackorderKey | None:
     """Return the key of the backorder that the event changes, if any."""
-    match envelope.event:
-        case stock.StockBackordered(order_id=order_id) | stock.BackorderWithdrawn(order_id=order_id):
-            return (*stock_key(envelope), order_id)
-        case _:
-            return None
+    if isinstance(envelope.event, (stock.StockBackordered, stock.BackorderWithdrawn)):
+        return (*stock_key(envelope), envelope.event.order_id)
+    return None
 
 
 def delivery_key_of(envelope: EventEnvelope) -> DeliveryKey | None:
