@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from orderwright.application.files.text_files import UnreadableTextError
-from orderwright.domain.errors import OrderwrightError
 
 MAX_LINE_BYTES = 64 * 1_048_576
 
@@ -30,21 +29,11 @@ class NumberedLine:
     raw: bytes | None
 
 
-class EndlessLineError(OrderwrightError):
-    """A line of the input exceeds the maximum length."""
-
-    def __init__(self, number: int) -> None:
-        self.number = number
-        super().__init__(
-            f"line {number} does not end within {MAX_LINE_BYTES // 1_048_576} MB: check that the input is JSON"
-        )
-
-
 def read_documents(chunks: Iterable[bytes], *, limit: int, key: bytes = b'"order_id"') -> Iterator[list[NumberedLine]]:
     """Yield, for each input chunk, the documents that it completes.
 
-    `key` must be a field that occurs in every top-level document and in no nested object. Raises `EndlessLineError`,
-    or `UnreadableTextError` after the last document if the input ends inside an array.
+    `key` must be a field that occurs in every top-level document and in no nested object. Raises
+    `UnreadableTextError` for an overlong line, or after the last document if the input ends inside an array.
     """
     splitter = _Splitter(limit, key)
     for chunk in chunks:
@@ -82,7 +71,10 @@ class _Splitter:
             self._process_line(line)
         self._partial_line = self._read(rest, ends_line=False) if len(rest) > self._max_size else rest
         if self._bytes_since_boundary > MAX_LINE_BYTES:
-            raise EndlessLineError(self._line_number)
+            raise UnreadableTextError(
+                f"line {self._line_number} does not end within {MAX_LINE_BYTES // 1_048_576} MB: check that the "
+                "input is JSON"
+            )
         return self._documents
 
     def end(self) -> list[NumberedLine]:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.imports.amount_inference import TotalMismatch
 from orderwright.application.imports.order_conversion import ShopOrder, SkipReason
@@ -106,6 +106,6 @@ def preview(file: OrderFile, *, keep: int, rejects: Writer | None = None) -> Pre
                     orders.append(converted.order)
             batch.tally.accepted = len(batch.valid)
             tally.add(batch.tally.report())
-    except (EndlessLineError, UnreadableTextError) as error:
+    except UnreadableTextError as error:
         tally.stopped = str(error)
     return Preview(tally.report(), orders, dict(sorted(totals.items())))

@@ -5,7 +5,6 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 from orderwright.application.files.csv_reader import header_candidates, normalize_header
-from orderwright.application.files.json_stream_splitter import EndlessLineError
 from orderwright.application.files.text_files import TextLines, UnreadableTextError
 from orderwright.application.files.xlsx_reader import SIGNATURES, XlsxLines
 from orderwright.application.imports.draft_mapping import draft_mapping
@@ -54,7 +53,7 @@ def open_order_file(
                 file = JsonFile(path, shop or detected, encoding, options, groups)
             else:
                 file = NativeFile(path, encoding)
-        except (UnreadableTextError, EndlessLineError, UnicodeError) as error:
+        except (UnreadableTextError, UnicodeError) as error:
             raise CommandRefused(str(error), field=str(path)) from None
         yield file
 

@@ -102,7 +102,7 @@ class NativeFile(OrderFile):
         self._encoding = encoding
 
     def batches(self, size: int) -> Iterator[list[NumberedLine]]:
-        """Yield batches as a real submission reads them. Raises `EndlessLineError` or `UnreadableTextError`."""
+        """Yield batches as a real submission reads them. Raises `UnreadableTextError`."""
         with self._path.open("rb") as file:
             yield from batches_of(file, SubmitSettings(batch=size, encoding=self._encoding))
 

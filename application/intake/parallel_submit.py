@@ -21,7 +21,7 @@ from multiprocessing.context import ForkContext
 from multiprocessing.util import Finalize
 from typing import Protocol, Self, cast, runtime_checkable
 
-from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine
+from orderwright.application.files.json_stream_splitter import NumberedLine
 from orderwright.application.files.text_files import UnreadableTextError
 from orderwright.application.intake.submit_file import Acceptor, Source, Stop, SubmitSettings, batches_of, submit_batch
 from orderwright.application.intake.submit_report import SubmitReport, Tally, Writer
@@ -138,7 +138,7 @@ class ProcessPool:
                     pending.append(self._pool.submit(_submit, *next(numbered)))
                 except StopIteration:
                     more = False
-                except (EndlessLineError, UnreadableTextError) as error:
+                except UnreadableTextError as error:
                     more, failure = False, error
             if pending and (part := self._result(pending.popleft(), stop)) is not None:
                 yield part
@@ -172,7 +172,7 @@ def submit_parallel(
                 rejects.write(refused)
             if on_progress is not None:
                 on_progress(tally.report())
-    except (EndlessLineError, UnreadableTextError) as error:
+    except UnreadableTextError as error:
         tally.stopped = str(error)
     except StoreUnavailable as error:
         tally.stopped, tally.unreachable = error.reason, True

@@ -18,7 +18,7 @@ from typing import Generic, NamedTuple, Protocol, TypeVar, cast
 
 from orderwright.application.concurrency.backoff import Backoff
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
@@ -114,7 +114,7 @@ def submit_lines(
                         on_progress(tally.report())
     except KeyboardInterrupt:
         tally.interrupted = True
-    except (EndlessLineError, UnreadableTextError) as error:
+    except UnreadableTextError as error:
         tally.stopped = str(error)
     return tally.report()
 

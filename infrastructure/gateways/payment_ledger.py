@@ -12,7 +12,7 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.reconciliation.ledgers import LedgerEntry
@@ -73,7 +73,7 @@ def read_ledger_pages(path: Path, on_incomplete: Callable[[], None] = lambda: No
             )
             while page := list(islice(movements, PAGE_SIZE)):
                 yield page
-        except (UnreadableTextError, EndlessLineError) as error:
+        except UnreadableTextError as error:
             raise CommandRefused(str(error), field=str(path)) from None
     if has_next_page == {True}:
         on_incomplete()

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.files import json_stream_splitter
-from orderwright.application.files.json_stream_splitter import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.files.json_stream_splitter import NumberedLine, read_documents
 from orderwright.application.files.text_files import UnreadableTextError
 
 ORDERS = [
@@ -93,7 +93,7 @@ def test_line_length_limit_applies_per_array_element(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(json_stream_splitter, "MAX_LINE_BYTES", 5_000)
     data = b"[" + b",".join([b'{"order_id": "A"}'] * 1_000) + b"]"
     assert len(split(chunks(data, 64), limit=100)) == 1_000
-    with pytest.raises(EndlessLineError, match="line 2 does not end"):
+    with pytest.raises(UnreadableTextError, match="line 2 does not end"):
         split(chunks(data + b"\n" + b'{"note": "' + b"x" * 9_000, 64), limit=100)
 
 
