@@ -1,7 +1,7 @@
-"""Reconcile recorded payments with the payment gateway's ledger, entry by entry.
+"""Reconcile recorded payments with the payment gateway's ledger, or with a file exported from its dashboard.
 
-The first pass checks that every ledger entry has a matching payment event. The second pass checks that the ledger
-contains every payment operation that completed before reconciliation started.
+The ledger is compared entry by entry. The first pass checks that every ledger entry has a matching payment event. The
+second pass checks that the ledger contains every payment operation that completed before reconciliation started.
 
 A reconciliation of a period skips all other operations. An operation belongs to the period if it has an event or a
 ledger entry in it. It is then compared with all its events and entries, so the start of the period never separates a
@@ -9,7 +9,7 @@ request from its result.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import chain, groupby
@@ -18,8 +18,10 @@ from typing import Any
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.feed.reader import LogReader, Progress
 from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
-from orderwright.domain.reconciliation import ledgers
+from orderwright.domain.reconciliation import exported_payments, ledgers
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment, RecordedAuthorization
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry, RecordedOperation
 from orderwright.domain.streams import order_of_key, payment_stream, require_order_id
 
@@ -109,7 +111,8 @@ def payment_histories(store: EventReader, order_ids: Iterable[str]) -> Iterable[
 class PaymentReconciler:
     """One reconciliation against the ledger. Also totals both sides in minor units by (operation, currency).
 
-    `statement` is the whole ledger in pages, or the operations of a period.
+    `statement` is the whole ledger in pages, or the operations of a period. The totals are complete only after
+    `compare()` is fully iterated.
     """
 
     store: QueryStore
@@ -175,3 +178,78 @@ class PaymentReconciler:
             self.recorded_totals[operation, event.amount.currency] += event.amount.amount
             if recorded is not None and event.at <= started:
                 yield ledgers.missing_from_ledger(event.key, recorded)
+
+
+@dataclass(slots=True)
+class ExportReconciler:
+    """One reconciliation against an export. After `compare` finishes, `compared` is the number of exported payments.
+
+    It holds the export in memory, as one small record per payment, and reads the event log in batches. The export
+    covers a limited period. A payment that the pipeline recorded outside that period is not reported as missing from it.
+
+    With `skip_older_events`, the events before the export's period are read only if a payment is still unmatched.
+    """
+
+    store: EventReader
+    export: Iterable[ExportedPayment]
+    on_progress: Progress = lambda _done, _total: None
+    skip_older_events: bool = False
+    compared: int = 0
+    _has_intent_ids: bool = False
+    _matched: set[ExportedPayment] = field(default_factory=set)
+
+    def compare(self) -> Iterator[Difference]:
+        """Yield differences for recorded payments, then for payments that exist only in the export."""
+        log = LogReader(self.store, self.on_progress)
+        by_reference = {reference: exported for exported in self.export for reference in exported.references}
+        self._has_intent_ids = any(reference.startswith("pi_") for reference in by_reference)
+        times = [exported.at for exported in by_reference.values()]
+        if not times:
+            return
+        oldest, newest, payments = min(times), max(times), dict.fromkeys(by_reference.values())
+        unmatched = [payment for payment in payments if payment.has_money()]
+        start = log.position_before(oldest - CLOCK_SKEW) if self.skip_older_events else 0
+        for reader, after in ((log, start), (LogReader(self.store, self.on_progress, up_to=start), 0)):
+            for authorization in self._authorizations(reader, after):
+                yield from self._compare_payment(authorization, by_reference, oldest, newest)
+            unmatched = [payment for payment in unmatched if payment not in self._matched]
+            if not unmatched:
+                break
+        self.compared = len(payments)
+        yield from map(exported_payments.missing_from_events, unmatched)
+
+    def _compare_payment(
+        self,
+        authorization: RecordedAuthorization,
+        by_reference: Mapping[str, ExportedPayment],
+        oldest: datetime,
+        newest: datetime,
+    ) -> Iterator[Difference]:
+        exported = next(
+            (by_reference[reference] for reference in authorization.references() if reference in by_reference), None
+        )
+        if exported is None:
+            if (
+                authorization.authorized.reference.startswith("pi_")
+                and not self._has_intent_ids
+                and oldest <= authorization.authorized.at
+            ):
+                raise CommandRefused(
+                    "the export has no PaymentIntent ID column: export the payments from Stripe again and include "
+                    "this column. Alternatively, omit --statement to fetch the payments from Stripe's API"
+                )
+            if oldest <= authorization.authorized.at <= newest:
+                yield exported_payments.missing_from_export(authorization)
+            return
+        self._matched.add(exported)
+        if difference := exported_payments.compare_payment(exported, authorization, newest=newest):
+            yield difference
+
+    def _authorizations(self, log: LogReader, after: int) -> Iterator[RecordedAuthorization]:
+        """Yield the authorizations that were recorded after a position, reading their payments page by page."""
+        for page in log.pages("payment", after=after):
+            keys = [recorded.event.key for recorded in page if isinstance(recorded.event, Authorized)]
+            requested = set(keys)
+            for events in payment_histories(self.store, map(order_of_key, keys)) if keys else ():
+                authorizations = exported_payments.recorded_authorizations(events)
+                yield from (item for item in authorizations if item.authorized.key in requested)

@@ -17,8 +17,13 @@ from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
-from orderwright.application.reconcile.exported_payments import ExportReconciler
-from orderwright.application.reconcile.payments import ORDERS_PER_READ, PaymentReconciler, ReadLedger, RecentOperations
+from orderwright.application.reconcile.payments import (
+    ORDERS_PER_READ,
+    ExportReconciler,
+    PaymentReconciler,
+    ReadLedger,
+    RecentOperations,
+)
 from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
 from orderwright.application.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.domain import stock as stocks

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.orders.commands import CancelOrder
 from orderwright.application.payments.commands import RefundOrder, SyncPayment
-from orderwright.application.reconcile.exported_payments import ExportReconciler
+from orderwright.application.reconcile.payments import ExportReconciler
 from orderwright.application.reconcile.provider_payments import ProviderReconciler
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
