@@ -223,12 +223,14 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
 
 def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Yield payment differences, then append the totals to `summary_lines`."""
-    query = runtime.queries.reconciliation
+    from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
+
+    store = runtime.queries.reconciliation.store
     hints = set[str]()  # a period reads the file more than once
     read_ledger = partial(runtime.gateway.statement, scope.statement, on_incomplete=partial(hints.add, INCOMPLETE))
-    recent = query.operations(read_ledger, scope.since, is_file=scope.statement is not None) if scope.since else None
+    recent = RecentOperations(store, read_ledger, scope.since, is_file=bool(scope.statement)) if scope.since else None
     with progress("reading payments") as show:
-        money = query.statement(recent or read_ledger(), scope.timeout, show)
+        money = PaymentReconciler(store, recent or read_ledger(), scope.timeout, show)
         for difference in money.compare():
             if scope.statement and difference.kind == "unknown there":
                 hints.add(MAYBE_INCOMPLETE)
@@ -249,10 +251,13 @@ def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str])
 
 
 def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
+    from orderwright.application.reconcile.provider_payments import ProviderReconciler
+
     query = runtime.queries.reconciliation
     created = datetime.now(UTC) - timedelta(days=scope.days) if scope.days else None
     with progress("reading payments") as show:
-        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, scope.timeout, show)
+        listing = runtime.gateway.payment_listing(query.bindings)
+        comparison = ProviderReconciler(query.store, query.bindings, listing, created, scope.timeout, show)
         differences = comparison.compare_changes(scope.since) if scope.since else comparison.compare()
         yield from _suggest_sync(differences, summary_lines)
     summary_lines.append(f"{comparison.compared} payments at Stripe compared")
@@ -261,9 +266,11 @@ def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str
 def _compare_export(
     runtime: "Runtime", export: Iterator["ExportedPayment"], since: datetime | None, summary_lines: list[str]
 ) -> Iterator["Difference"]:
+    from orderwright.application.reconcile.payments import ExportReconciler
 
+    store = runtime.queries.reconciliation.store
     with progress("reading payments") as show:
-        comparison = runtime.queries.reconciliation.export(export, show, skip_older_events=since is not None)
+        comparison = ExportReconciler(store, export, show, skip_older_events=since is not None)
         yield from _suggest_sync(comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments of the export compared")
 
