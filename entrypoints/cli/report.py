@@ -56,8 +56,8 @@ def report(
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
     number of units that came from other warehouses, and `in_transit` those still on their way to this one.
     """
-    from orderwright.application.reports import REPORTS
     from orderwright.application.reports.period import Period
+    from orderwright.application.reports.period_reports import REPORTS
 
     with usage_errors("--"):
         period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))

@@ -7,8 +7,8 @@ from itertools import chain
 from werkzeug import Response
 
 from orderwright.application.files.csv_export import csv_chunks
-from orderwright.application.reports import REPORTS
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.period_reports import REPORTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.form_parsing import field_errors
 from orderwright.entrypoints.web.dashboard.roles import Role

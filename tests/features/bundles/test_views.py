@@ -12,8 +12,7 @@ from orderwright.application.custom_steps.step_order import step_order
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.outgoing_webhooks.events.base import payload_lines
 from orderwright.application.reports.period import Period
-from orderwright.application.reports.returns import return_rows
-from orderwright.application.reports.shipments import shipment_rows
+from orderwright.application.reports.period_reports import return_rows, shipment_rows
 from orderwright.application.shipping.pick_list import pick_list_entry
 from orderwright.domain import outside
 from orderwright.domain.values import Units

@@ -10,8 +10,8 @@ import pytest
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.reconcile.payments import PaymentReconciler
 from orderwright.application.reconcile.stock import reconcile_stock
-from orderwright.application.reports import REPORTS
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.period_reports import REPORTS
 from orderwright.domain import stock
 from orderwright.domain.process import stock_stream
 from tests.kit.domain.random_scenarios import WEIGHTS, fail_refund, refund, release, run_scenario
