@@ -31,6 +31,12 @@ class FulfillmentCommand(Struct, frozen=True, kw_only=True):
         raise NotImplementedError
 
 
+class TimedCommand(FulfillmentCommand, frozen=True, kw_only=True):
+    """A command that builds its own events, with the time `at`. Only `Record` receives a finished event instead."""
+
+    at: datetime
+
+
 def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Events:
     """Apply the command's rule. Every command except `Create` needs an existing parcel."""
     if fulfillment.created is None and not isinstance(command, Create):
@@ -44,14 +50,13 @@ DECIDER: Decider[FulfillmentCommand, Fulfillment, events.FulfillmentEvent] = Dec
 # --- the parcel and its contents ---
 
 
-class Create(FulfillmentCommand, frozen=True, kw_only=True):
+class Create(TimedCommand, frozen=True, kw_only=True):
     """Create a fulfillment; see `FulfillmentCreated`. Without a `warehouse`, it is digital and is delivered at once."""
 
     fulfillment_id: str
     order_id: str
     warehouse: str
     units: tuple[Units, ...]
-    at: datetime
     sender: events.Sender = "carrier"
     own_service: bool = False
     buys_label: bool = False
@@ -69,11 +74,10 @@ class Create(FulfillmentCommand, frozen=True, kw_only=True):
         return [created, handed_over, events.Delivered(at=self.at)]
 
 
-class TakeOut(FulfillmentCommand, frozen=True, kw_only=True):
+class TakeOut(TimedCommand, frozen=True, kw_only=True):
     """Remove cancelled units from the parcel. To remove all of them, the caller uses `StandDown` instead."""
 
     units: tuple[Units, ...]
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         require_changeable(parcel)
@@ -82,13 +86,12 @@ class TakeOut(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.UnitsTakenOut(units=self.units, at=self.at)]
 
 
-class ReportShortPick(FulfillmentCommand, frozen=True, kw_only=True):
+class ReportShortPick(TimedCommand, frozen=True, kw_only=True):
     """Record that these units could not be found, and cancel an emptied parcel. For `intact`, see `ShortPicked`."""
 
     units: tuple[Units, ...]
     cause: str
     by: str
-    at: datetime
     intact: tuple[Units, ...] = ()
 
     def decide(self, parcel: Fulfillment) -> Events:
@@ -102,11 +105,10 @@ class ReportShortPick(FulfillmentCommand, frozen=True, kw_only=True):
         return [missing, events.StoodDown(reason="short", at=self.at)]
 
 
-class StandDown(FulfillmentCommand, frozen=True, kw_only=True):
+class StandDown(TimedCommand, frozen=True, kw_only=True):
     """Cancel the parcel. The command is rejected if the carrier has, or may have, the parcel."""
 
     reason: str
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.stood_down:
@@ -139,10 +141,8 @@ class Record(FulfillmentCommand, frozen=True, kw_only=True):
         return [self.event]
 
 
-class RecordNotDone(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordNotDone(TimedCommand, frozen=True, kw_only=True):
     """Record an operator's confirmation that the pending call had no effect."""
-
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if not parcel.open:
@@ -153,14 +153,13 @@ class RecordNotDone(FulfillmentCommand, frozen=True, kw_only=True):
 # --- the shipping label ---
 
 
-class SetDetails(FulfillmentCommand, frozen=True, kw_only=True):
+class SetDetails(TimedCommand, frozen=True, kw_only=True):
     """Enter data for the next label. Values that are 0 or absent keep what was entered earlier."""
 
     weight_g: int
     size_cm: Size | None
     customs: tuple[CustomsEntry, ...]
     by: str
-    at: datetime
     service: str = ""
     export_exemption: str = ""
 
@@ -195,10 +194,9 @@ class SetDetails(FulfillmentCommand, frozen=True, kw_only=True):
         return [replace(merged, by=self.by, at=self.at)]
 
 
-class StartLabel(FulfillmentCommand, frozen=True, kw_only=True):
+class StartLabel(TimedCommand, frozen=True, kw_only=True):
     """Record that a shipping label is about to be requested. `address` counts the order's address changes so far."""
 
-    at: datetime
     address: int = 0
 
     def decide(self, parcel: Fulfillment) -> Events:
@@ -212,13 +210,12 @@ class StartLabel(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.LabelStarted(key=key, ordinal=ordinal, at=self.at, address=self.address)]
 
 
-class RecordLabel(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordLabel(TimedCommand, frozen=True, kw_only=True):
     """Record the result of the pending label request. For the fields, see `LabelPurchased`."""
 
     tracking: str
     carrier: str
     cost: Money
-    at: datetime
     followed: bool = True
     tracking_url: str = ""
     voidable: bool = False
@@ -230,9 +227,8 @@ class RecordLabel(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.LabelPurchased(key=parcel.open_key, **asdict(self))]
 
 
-class RecordLabelRefused(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordLabelRefused(TimedCommand, frozen=True, kw_only=True):
     code: str
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open != "label":
@@ -240,10 +236,8 @@ class RecordLabelRefused(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.LabelFailed(key=parcel.open_key, code=self.code, at=self.at)]
 
 
-class RecordLabelVoided(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordLabelVoided(TimedCommand, frozen=True, kw_only=True):
     """Record that the current label was voided directly at the shipping provider."""
-
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if not parcel.tracking or parcel.voided:
@@ -251,13 +245,12 @@ class RecordLabelVoided(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.LabelVoided(tracking=parcel.tracking, at=self.at)]
 
 
-class StartLabelRefund(FulfillmentCommand, frozen=True, kw_only=True):
+class StartLabelRefund(TimedCommand, frozen=True, kw_only=True):
     """Record that the refund of an unused label is about to be requested.
 
     `address` is the current version of the shipping address. A label for an earlier version is refunded and replaced.
     """
 
-    at: datetime
     address: int = 0
 
     def decide(self, parcel: Fulfillment) -> Events:
@@ -273,10 +266,9 @@ class StartLabelRefund(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.LabelRefundStarted(key=key, ordinal=ordinal, at=self.at)]
 
 
-class RecordLabelRefund(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordLabelRefund(TimedCommand, frozen=True, kw_only=True):
     """Record the carrier's response to a label refund. `refused` is its error code if it rejected the refund."""
 
-    at: datetime
     refused: str | None = None
 
     def decide(self, parcel: Fulfillment) -> Events:
@@ -290,10 +282,8 @@ class RecordLabelRefund(FulfillmentCommand, frozen=True, kw_only=True):
 # --- handover and delivery ---
 
 
-class StartHandOver(FulfillmentCommand, frozen=True, kw_only=True):
+class StartHandOver(TimedCommand, frozen=True, kw_only=True):
     """Record that the carrier is about to be asked to accept the parcel."""
-
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open:
@@ -308,9 +298,8 @@ class StartHandOver(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.HandOverStarted(key=key, ordinal=ordinal, at=self.at)]
 
 
-class RecordHandOver(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordHandOver(TimedCommand, frozen=True, kw_only=True):
     scan_id: str
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open != "hand_over":
@@ -318,9 +307,8 @@ class RecordHandOver(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.HandedOver(key=parcel.open_key, scan_id=self.scan_id, at=self.at)]
 
 
-class RecordHandOverRefused(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordHandOverRefused(TimedCommand, frozen=True, kw_only=True):
     code: str
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         if parcel.open != "hand_over":
@@ -328,9 +316,7 @@ class RecordHandOverRefused(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.HandOverRefused(key=parcel.open_key, code=self.code, at=self.at)]
 
 
-class RecordDelivered(FulfillmentCommand, frozen=True, kw_only=True):
-    at: datetime
-
+class RecordDelivered(TimedCommand, frozen=True, kw_only=True):
     def decide(self, parcel: Fulfillment) -> Events:
         _require_shipped(parcel)
         if parcel.delivered or parcel.undelivered:  # the first outcome stays until an operator corrects it
@@ -338,9 +324,8 @@ class RecordDelivered(FulfillmentCommand, frozen=True, kw_only=True):
         return [events.Delivered(at=self.at)]
 
 
-class RecordUndelivered(FulfillmentCommand, frozen=True, kw_only=True):
+class RecordUndelivered(TimedCommand, frozen=True, kw_only=True):
     fate: events.Fate
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> Events:
         _require_shipped(parcel)

@@ -12,11 +12,10 @@ from orderwright.domain.fulfillment.state import Fulfillment
 from orderwright.domain.values import Units, subtract_units
 
 
-class StartPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class StartPick(commands.TimedCommand, frozen=True, kw_only=True):
     """Record that the warehouse is about to be asked to ship the parcel by `due`. For `address`, see `StartLabel`."""
 
     due: datetime
-    at: datetime
     address: int = 0
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
@@ -29,10 +28,9 @@ class StartPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickStarted(key=key, ordinal=ordinal, due=self.due, at=self.at, address=address)]
 
 
-class RecordPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class RecordPick(commands.TimedCommand, frozen=True, kw_only=True):
     """Record the warehouse's response to a pick request. `refused` is its error code if it rejected the request."""
 
-    at: datetime
     reference: str = ""
     refused: str | None = None
 
@@ -44,10 +42,8 @@ class RecordPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickAccepted(key=parcel.open_key, reference=self.reference, at=self.at)]
 
 
-class StartStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class StartStandDown(commands.TimedCommand, frozen=True, kw_only=True):
     """Record that the warehouse is about to be asked to cancel the pick."""
-
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.open or not parcel.picking or parcel.leaving:  # `leaving`: an earlier cancellation came too late
@@ -57,10 +53,9 @@ class StartStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.StandDownStarted(key=key, ordinal=ordinal, at=self.at)]
 
 
-class RecordStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class RecordStandDown(commands.TimedCommand, frozen=True, kw_only=True):
     """Record the warehouse's response to a pick cancellation. `refused` is its error code if it was too late."""
 
-    at: datetime
     refused: str | None = None
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
@@ -71,10 +66,8 @@ class RecordStandDown(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
 
 
-class WithdrawPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class WithdrawPick(commands.TimedCommand, frozen=True, kw_only=True):
     """Record that the warehouse dropped the pick request because it cannot ship the parcel as requested."""
-
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
         if not parcel.picking:
@@ -82,11 +75,10 @@ class WithdrawPick(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.PickWithdrawn(key=parcel.open_key, at=self.at)]
 
 
-class SplitOff(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class SplitOff(commands.TimedCommand, frozen=True, kw_only=True):
     """Remove units from the parcel to ship them separately. At least one unit must remain."""
 
     units: tuple[Units, ...]
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
         commands.require_changeable(parcel)
@@ -96,12 +88,11 @@ class SplitOff(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.UnitsSplitOff(units=self.units, at=self.at)]
 
 
-class ReportReady(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class ReportReady(commands.TimedCommand, frozen=True, kw_only=True):
     """Record that a parcel is ready for store pickup until `due`."""
 
     due: datetime
     by: str
-    at: datetime
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
         if parcel.ready_for_pickup or parcel.handed_over:
@@ -109,7 +100,7 @@ class ReportReady(commands.FulfillmentCommand, frozen=True, kw_only=True):
         return [events.ReadyForPickup(due=self.due, by=self.by, at=self.at)]
 
 
-class ReportShipped(commands.FulfillmentCommand, frozen=True, kw_only=True):
+class ReportShipped(commands.TimedCommand, frozen=True, kw_only=True):
     """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label.
 
     `unplanned` are the units that left although the parcel was cancelled or they had been removed from it.
@@ -118,7 +109,6 @@ class ReportShipped(commands.FulfillmentCommand, frozen=True, kw_only=True):
     tracking: str
     carrier: str
     by: str
-    at: datetime
     unplanned: tuple[Units, ...] = ()
 
     def decide(self, parcel: Fulfillment) -> commands.Events:
