@@ -117,6 +117,4 @@ def missing_from_export(recorded: RecordedAuthorization) -> Difference:
 
 def missing_from_events(exported: ExportedPayment) -> Difference:
     here = "no payment has this reference"
-    return Difference(
-        kind="unknown here", order_id="", subject=exported.references[0], here=here, there=exported.describe()
-    )
+    return Difference(kind="unknown here", subject=exported.references[0], here=here, there=exported.describe())

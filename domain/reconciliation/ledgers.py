@@ -15,9 +15,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import AssignmentExtended, FulfillmentPlanned, LinesCancelled, OrderClosed, OrderEdited
-from orderwright.domain.payment import Operation
-from orderwright.domain.process import stock_stream
-from orderwright.domain.streams import is_stock_stream, name_of, order_of_key
+from orderwright.domain.streams import is_stock_stream, name_of, order_of_key, stock_stream
 from orderwright.domain.values import Money, add_units, format_money, subtract_units
 
 
@@ -26,7 +24,7 @@ class LedgerEntry:
     """An entry in the gateway's ledger: an authorization, capture, void or refund under the idempotency `key`."""
 
     key: str
-    operation: Operation
+    operation: payments.Operation
     reference: str
     amount: Money
     at: datetime
@@ -41,7 +39,7 @@ class Difference:
     """
 
     kind: str
-    order_id: str
+    order_id: str = ""  # empty if the difference concerns no order
     subject: str
     here: str
     there: str
@@ -51,7 +49,7 @@ class Difference:
 class RecordedOperation:
     """The recorded state of one gateway operation. `amount` is None for a void that has not completed."""
 
-    operation: Operation
+    operation: payments.Operation
     state: str  # "open" (no result yet), "done", "refused", "bounced" or "concluded as not done"
     amount: Money | None
     since: datetime
@@ -280,14 +278,9 @@ def _compare(kind: str, orders: Quantities, stock: Quantities) -> Iterable[Diffe
 def _overallocations(states: Mapping[str, stocks.Stock]) -> Iterable[Difference]:
     for stream, state in sorted(states.items()):
         if state.on_hand < 0 or state.allocated > state.on_hand:
+            here = "allocations must not exceed the stock on hand"
             there = f"{state.on_hand} on hand, {state.allocated} allocated"
-            yield Difference(
-                kind="more promised than there is",
-                order_id="",
-                subject=decode_id(stream),
-                here="allocations must not exceed the stock on hand",
-                there=there,
-            )
+            yield Difference(kind="more promised than there is", subject=decode_id(stream), here=here, there=there)
 
 
 def _count_differences(states: Mapping[str, stocks.Stock], counted: Mapping[str, int]) -> Iterable[Difference]:
@@ -295,9 +288,5 @@ def _count_differences(states: Mapping[str, stocks.Stock], counted: Mapping[str,
         on_hand = states.get(stream, stocks.Stock()).on_hand
         if on_hand != units:
             yield Difference(
-                kind="count",
-                order_id="",
-                subject=decode_id(stream),
-                here=f"{on_hand} on hand",
-                there=f"{units} counted",
+                kind="count", subject=decode_id(stream), here=f"{on_hand} on hand", there=f"{units} counted"
             )

@@ -91,7 +91,7 @@ class TransferReconciler:
             kind, booked = problem
             subject = f"{decode_id(stream)} {delivery}"
             in_transit = f"{totals.in_transit.total()} in transit"
-            yield (sku, delivery), Difference(kind=kind, order_id="", subject=subject, here=booked, there=in_transit)
+            yield (sku, delivery), Difference(kind=kind, subject=subject, here=booked, there=in_transit)
 
     def _read_delivery(self, stream: str, warehouse: str, sku: str, event: _DeliveryEvent) -> None:
         """Update the totals of the event's transfer, or else remember that the delivery is a supplier's."""
