@@ -15,8 +15,8 @@ from typing import Literal, Protocol
 from msgspec import Struct
 
 from orderwright.domain.custom_steps.events import PlannedStep
-from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.events import OrderPlaced
+from orderwright.domain.order.prices import EmailDetails
 from orderwright.domain.personal import Note, Person, Sealed, require_decrypted
 from orderwright.domain.shipping import LabelDocument, ParcelItem, ShipFrom, Size, needs_customs
 from orderwright.domain.values import Money, Units

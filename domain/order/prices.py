@@ -1,16 +1,17 @@
-"""The prices that a customer sees in emails and on the order's page.
+"""The items and prices that a customer sees in emails and on the order's page.
 
 A price includes the line's tax and discount and its share of the order's, so it is the amount that a capture charges.
 """
 
 from collections.abc import Sequence
+from typing import Literal
 
 from msgspec import Struct
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import Fee, OrderPlaced
-from orderwright.domain.values import Units, by_line, subtract_units
+from orderwright.domain.values import Money, Units, by_line, subtract_units
 
 
 class PricedItem(Struct, frozen=True, kw_only=True):
@@ -32,6 +33,27 @@ class Totals(Struct, frozen=True, kw_only=True):
     fees: tuple[Fee, ...]
     total: int
     has_tax_or_discount: bool
+
+
+class EmailDetails(Struct, frozen=True, kw_only=True):
+    """The items of an email, and those that an edit `removed`. Without `currency`, the email shows no prices.
+
+    The built-in emails need these values besides the template variables in `NotifyCustomer.facts`. `facts` is a message
+    format, and a service may reject a retry whose `facts` differ. These values never reach an HTTP service, so they may
+    describe the order as it is at each attempt.
+
+    `approval` lets a notifier send a return's approval and its label as one email:
+
+    - `may_wait`: this is the approval, and the label's email is expected soon. The notifier may respond with `Pending`.
+    - `is_unsent`: this is the label, and the approval is not sent yet. The notifier may respond with `ApprovalIncluded`.
+    """
+
+    items: tuple[PricedItem, ...] = ()
+    removed: tuple[PricedItem, ...] = ()
+    totals: Totals | None = None
+    currency: str = ""
+    return_fee: Money | None = None
+    approval: Literal["", "may_wait", "is_unsent"] = ""
 
 
 def priced_items(placed: OrderPlaced, units: Sequence[Units], after: Sequence[Units] = ()) -> tuple[PricedItem, ...]:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from orderwright.application.customer_page.links import CustomerLinks
 from orderwright.application.settings.startup_settings import load
-from orderwright.domain.order.email_details import EmailDetails
+from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.gateways.mail.provider import SMTP
 from orderwright.infrastructure.gateways.mail.rendering import EmailRenderer, RenderedEmail

@@ -9,8 +9,7 @@ from orderwright.domain import outside
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order
-from orderwright.domain.order.email_details import EmailDetails
-from orderwright.domain.order.prices import kept_units, priced_items, totals
+from orderwright.domain.order.prices import EmailDetails, kept_units, priced_items, totals
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after
 from orderwright.domain.process.core.events import DelayEmailPrepared, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step

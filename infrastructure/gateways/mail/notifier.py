@@ -20,8 +20,7 @@ from msgspec.structs import replace
 
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-from orderwright.domain.order.email_details import EmailDetails
-from orderwright.domain.order.prices import PricedItem
+from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, NotifyCustomer, Pending, Refused
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address

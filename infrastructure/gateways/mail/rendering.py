@@ -25,7 +25,7 @@ from jinja2.sandbox import ImmutableSandboxedEnvironment
 from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
 from orderwright.application.settings.branding import Asset, text_color
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.domain.order.email_details import EmailDetails
+from orderwright.domain.order.prices import EmailDetails
 from orderwright.infrastructure.gateways.mail import template_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks

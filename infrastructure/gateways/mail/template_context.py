@@ -10,9 +10,8 @@ from collections.abc import Mapping
 from babel import Locale
 
 from orderwright.application.locale_formatting import amount
-from orderwright.domain.order.email_details import EmailDetails
 from orderwright.domain.order.events import CancelReason
-from orderwright.domain.order.prices import PricedItem
+from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
 
 Variables = Mapping[str, str]

@@ -10,8 +10,7 @@ from itertools import product
 from babel import Locale
 from jinja2 import Environment, TemplateSyntaxError, meta, nodes
 
-from orderwright.domain.order.email_details import EmailDetails
-from orderwright.domain.order.prices import PricedItem
+from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, RenderError
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES, Variables, build_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem

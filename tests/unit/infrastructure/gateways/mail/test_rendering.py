@@ -8,8 +8,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.order.email_details import EmailDetails
-from orderwright.domain.order.prices import PricedItem
+from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.infrastructure.gateways.mail.rendering import Brand, EmailRenderer
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 from orderwright.infrastructure.gateways.mail.template_files import TemplateProblem, template_files
