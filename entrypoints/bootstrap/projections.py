@@ -21,7 +21,7 @@ from orderwright.infrastructure.postgres.projections.install import drop, instal
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
 from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume, RolledBack, rollback
 from orderwright.workers.projector.projector import Projector
-from orderwright.workers.projector.replay import Replay
+from orderwright.workers.projector.replay import replay
 
 log = structlog.get_logger()
 
@@ -73,10 +73,10 @@ class Projections:
         stopping: Callable[[], bool],
         resume: Resume = "if_possible",
         build_only: bool = False,
-    ) -> Replay[Rebuilt]:
-        """Prepare a rebuild of the named projections, or of all if `names` is None."""
+    ) -> Sequence[Rebuilt] | None:
+        """Rebuild the named projections, or all if `names` is None. Return None if stopped before the switch."""
         rebuild = projections.PostgresRebuild(self._direct, self._select(names), resume=resume, build_only=build_only)
-        return Replay(rebuild, on_progress=on_progress, stopping=stopping)
+        return replay(rebuild, on_progress=on_progress, stopping=stopping)
 
     def verify(
         self, names: Iterable[str] | None = None, *, on_progress: Callable[[int, int], object] = lambda *_: None

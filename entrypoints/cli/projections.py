@@ -293,7 +293,7 @@ def _run_replay(
     with stopping() as stopper, progress("replaying events") as show:
         outcomes = projections.replay(
             names, on_progress=show, stopping=stopper.is_set, resume=resume, build_only=build_only
-        ).run()
+        )
     if outcomes is None:
         cli.echo("interrupted: queries still use the old read models; repeat the command to resume")
         return INTERRUPTED

@@ -6,8 +6,7 @@ only writes to database tables. It never charges a customer or sends an email.
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 Outcome_co = TypeVar("Outcome_co", covariant=True)
 
@@ -22,24 +21,21 @@ class Rebuild(Protocol[Outcome_co]):
         """Replace the old read models with the rebuilt ones. Return one outcome per projection."""
 
 
-@dataclass(frozen=True, slots=True)
-class Replay(Generic[Outcome_co]):
-    """The loop that drives a rebuild to completion."""
+def replay(
+    rebuild: AbstractContextManager[Rebuild[Outcome_co]],
+    *,
+    on_progress: Callable[[int, int], object] = lambda _done, _total: None,
+    stopping: Callable[[], bool] = lambda: False,
+) -> Sequence[Outcome_co] | None:
+    """Drive a rebuild to completion and switch. Return the outcomes, or None if stopped before the switch.
 
-    rebuild: AbstractContextManager[Rebuild[Outcome_co]]
-    on_progress: Callable[[int, int], object] = lambda _done, _total: None
-    stopping: Callable[[], bool] = lambda: False
-
-    def run(self) -> Sequence[Outcome_co] | None:
-        """Rebuild and switch. Return the outcomes, or None if stopped before the switch.
-
-        The switch also applies any events appended after the last page.
-        """
-        with self.rebuild as rebuild:
-            done, total = 0, -1
-            while done != total:
-                if self.stopping():
-                    return None
-                done, total = rebuild.fill()
-                self.on_progress(done, total)
-            return rebuild.switch()
+    The switch also applies any events appended after the last page.
+    """
+    with rebuild as running:
+        done, total = 0, -1
+        while done != total:
+            if stopping():
+                return None
+            done, total = running.fill()
+            on_progress(done, total)
+        return running.switch()

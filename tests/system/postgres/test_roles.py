@@ -20,7 +20,7 @@ from orderwright.infrastructure.postgres.projections import PostgresRebuild, ver
 from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.workers.projector.replay import Replay
+from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import catch_up, execute, row_versions
 from tests.kit.postgres.stores import make_key_store
@@ -164,7 +164,7 @@ def _key_store(dsn: str) -> Iterator[EnvelopeKeyStore]:
 def test_rebuilt_read_model_keeps_its_privileges(logins: Logins, database: str) -> None:
     statements = ("UPDATE order_summary_v1 SET country = country", "SELECT count(*) FROM order_summary_v1")
     before = [_allowed(logins[kind], statement) for kind in grants.ROLES for statement in statements]
-    Replay(PostgresRebuild(database, ["order_summary"])).run()
+    replay(PostgresRebuild(database, ["order_summary"]))
     assert [_allowed(logins[kind], statement) for kind in grants.ROLES for statement in statements] == before
     assert {*before} == {True, False}
 
@@ -185,7 +185,7 @@ def test_a_custom_projection_works_with_least_privilege(logins: Logins, database
     assert execute(logins["reader"], "TABLE daily_revenue")
     assert verify(logins["reader"], [model]) == []
     grants.grant(database, roles)
-    Replay(PostgresRebuild(database, [model])).run()
+    replay(PostgresRebuild(database, [model]))
     assert access() == expected
     grants.revoke(database, [roles["reader"]])
     rollback(database, model)

@@ -27,7 +27,7 @@ def runtime(database: str) -> Iterator[Runtime]:
 
 
 def replay(runtime: Runtime) -> None:
-    runtime.storage.projections().replay(None, on_progress=lambda _done, _total: None, stopping=lambda: False).run()
+    runtime.storage.projections().replay(None, on_progress=lambda _done, _total: None, stopping=lambda: False)
 
 
 def test_projection_lag_is_not_a_failure(runtime: Runtime) -> None:

@@ -23,7 +23,7 @@ def queries(database):
             events = [(stream, an_order(order_id=order_id))]
             request = AppendRequest(lock=order_id, expected={stream: 0}, events=events, meta=Meta(command_id=order_id))
             runtime.storage.store().append([request])
-        runtime.maintenance.projections().replay(None, on_progress=lambda *_: None, stopping=lambda: False).run()
+        runtime.maintenance.projections().replay(None, on_progress=lambda *_: None, stopping=lambda: False)
         yield runtime.queries
 
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Self
 
-from orderwright.workers.projector.replay import Replay
+from orderwright.workers.projector.replay import replay
 
 
 @dataclass
@@ -38,22 +38,22 @@ class FakeRebuild:
 def test_replay_applies_all_pages_and_switches_once() -> None:
     progress = list[tuple[int, int]]()
     rebuild = FakeRebuild(total=25)
-    assert Replay(rebuild, on_progress=lambda done, total: progress.append((done, total))).run() == ["orders"]
+    assert replay(rebuild, on_progress=lambda done, total: progress.append((done, total))) == ["orders"]
     assert progress == [(10, 25), (20, 25), (25, 25)]
     assert rebuild.history == ["enter", "switch", "exit"]
 
 
 def test_replay_includes_events_appended_during_rebuild() -> None:
     rebuild = FakeRebuild(total=10, grows=4)
-    Replay(rebuild).run()
+    replay(rebuild)
     assert (rebuild.done, rebuild.total) == (17, 17)
 
 
 def test_an_empty_store_is_switched_too() -> None:
-    assert Replay(FakeRebuild(total=0)).run() == ["orders"]
+    assert replay(FakeRebuild(total=0)) == ["orders"]
 
 
 def test_cancelled_replay_does_not_switch() -> None:
     rebuild = FakeRebuild(total=100)
-    assert Replay(rebuild, stopping=lambda: rebuild.done >= 30).run() is None
+    assert replay(rebuild, stopping=lambda: rebuild.done >= 30) is None
     assert rebuild.history == ["enter", "exit"]

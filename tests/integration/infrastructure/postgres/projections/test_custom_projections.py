@@ -23,7 +23,7 @@ from orderwright.infrastructure.postgres.projections.comparison import diff
 from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
 from orderwright.testing import make_event
-from orderwright.workers.projector.replay import Replay
+from orderwright.workers.projector.replay import replay
 from tests.kit.docs.command_runner import command_runner
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import catch_up, execute
@@ -62,8 +62,8 @@ def receive(dsn, **units):
     store_events(dsn, [(f"stock-MAIN+{sku}", make_event(events.StockReceived, quantity=n)) for sku, n in units.items()])
 
 
-def replay(dsn, model, **options):
-    (outcome,) = Replay(PostgresRebuild(dsn, [model], **options)).run()
+def replay_model(dsn, model, **options):
+    (outcome,) = replay(PostgresRebuild(dsn, [model], **options))
     assert not outcome.reason, outcome.traceback
     return outcome
 
@@ -91,7 +91,7 @@ def test_a_version_mismatch_is_reported_and_cleared_without_new_events(database)
     install(database, Receipts())
     with closing(PostgresProjector(database, [Receipts()])) as projector:
         projector.advance()
-        replay(database, ReceiptsV2())
+        replay_model(database, ReceiptsV2())
         projector.advance()
     assert "restart the projector with version 2" in finding(database).fix
     catch_up(database, models=[ReceiptsV2()])
@@ -116,7 +116,7 @@ def test_every_column_type_round_trips_and_skus_are_decoded(database):
 
     receive(database, cup=1, **{"%231": 1})
     receive(database, cup=1)
-    replay(database, Toggle(), page=1)
+    replay_model(database, Toggle(), page=1)
     assert execute(database, 'SELECT a FROM "user"') == [("#1",)]
     assert verify(database, [Toggle()]) == []
 
@@ -144,7 +144,7 @@ def test_unusual_values_are_stored_exactly(database):
                 batch.upsert(self.table, **dict(zip(self.table.columns, row, strict=True)))
 
     receive(database, cup=1)
-    replay(database, Unusual())
+    replay_model(database, Unusual())
     assert repr(execute(database, "SELECT * FROM unusual ORDER BY id")) == repr(rows)
     assert execute(database, "SELECT id FROM unusual WHERE g IS NULL") == [(8,)]
 
@@ -162,7 +162,7 @@ def test_timestamptz_column_stores_a_datetime_subclass(database):
             batch.upsert(self.table, at=Timestamp.fromisoformat("2026-03-01T12:00:00.000001+02:00"))
 
     receive(database, cup=1)
-    replay(database, Times())
+    replay_model(database, Times())
     assert execute(database, "SELECT at FROM times") == [(datetime.fromisoformat("2026-03-01T10:00:00.000001Z"),)]
 
 
@@ -175,14 +175,14 @@ def test_diff_switch_and_rollback_with_a_running_projector(database, relation):
         receive(database, same=1, old=2)
         projector.advance()
         receive(database, capped=9)
-        replay(database, ReceiptsV2(), build_only=True)
+        replay_model(database, ReceiptsV2(), build_only=True)
         projector.advance()
         receive(database, late=1)
         changed, added = diff(database, ReceiptsV2())
         assert (changed.position, changed.added, changed.removed, changed.changed) == (3, 1, 1, 1)
         assert (changed.columns_added, added.added) == (["order"], 1)
 
-        assert replay(database, ReceiptsV2(), resume="required").resumed_from == 3
+        assert replay_model(database, ReceiptsV2(), resume="required").resumed_from == 3
         receive(database, same=1)
         (stop,) = projector.advance().stopped
         assert "are version 2, but the running code is version 1" in stop.reason
@@ -201,32 +201,32 @@ def test_diff_switch_and_rollback_with_a_running_projector(database, relation):
 
 def test_rollback_with_the_earlier_code_catches_up_first(database):
     receive(database, cup=9)
-    replay(database, Receipts())
+    replay_model(database, Receipts())
     receive(database, cup=9)
-    replay(database, ReceiptsV2())
+    replay_model(database, ReceiptsV2())
     assert rollback(database, Receipts()).caught_up
     assert units(database) == {"cup": 18}
 
 
 def test_a_build_from_other_code_is_neither_resumed_nor_switched_to(database):
     receive(database, cup=9)
-    replay(database, Receipts(), build_only=True)
+    replay_model(database, Receipts(), build_only=True)
     execute(database, "UPDATE projection_versions SET fingerprint = 'before an edit'")
     with pytest.raises(CommandRefused, match="has rebuilt tables from different code"):
-        replay(database, Receipts(), resume="required")
-    assert replay(database, Receipts()).resumed_from == 0
+        replay_model(database, Receipts(), resume="required")
+    assert replay_model(database, Receipts()).resumed_from == 0
     assert units(database) == {"cup": 9}
 
 
 def test_a_switch_names_the_view_or_foreign_key_that_it_would_break(database):
     receive(database, cup=9)
-    replay(database, ReceiptsV2())
+    replay_model(database, ReceiptsV2())
     execute(database, "CREATE VIEW report AS TABLE receipts")
     with pytest.raises(CommandRefused, match="view report depends on column order"):
-        replay(database, Receipts())
+        replay_model(database, Receipts())
     execute(database, "DROP VIEW report; CREATE TABLE notes (sku text REFERENCES receipts ON DELETE CASCADE)")
     with pytest.raises(CommandRefused, match="foreign key notes_sku_fkey on notes"):
-        replay(database, Receipts())
+        replay_model(database, Receipts())
     assert units(database) == {"cup": 5}
 
 
@@ -237,9 +237,9 @@ def test_a_key_can_change_under_a_view(database):
 
     receive(database, cup=1)
     receive(database, cup=2)
-    replay(database, Receipts())
+    replay_model(database, Receipts())
     execute(database, "CREATE VIEW report AS TABLE receipts")
-    replay(database, ByUnits())
+    replay_model(database, ByUnits())
     assert sorted(execute(database, "TABLE report")) == [("cup", 1), ("cup", 2)]
 
 
@@ -252,10 +252,10 @@ def test_unsafe_changes_are_rejected(database):
 
     for _ in ("new", "installed"):
         with pytest.raises(Misconfigured, match="table name events is already in use"):
-            replay(database, TakesEvents())
+            replay_model(database, TakesEvents())
         install(database, Receipts())
     with pytest.raises(CommandRefused, match="increase `version` to 2"):
-        replay(database, SameVersion())
+        replay_model(database, SameVersion())
     with pytest.raises(Misconfigured, match="only built-in projections"):
         partition(database, 2, [DailyRevenue()])
 
@@ -269,9 +269,9 @@ def test_a_built_in_projection_with_a_view_and_uneven_partitions_switches_and_ro
     store_events(database, history[30:])
     with closing(PostgresProjector(database, [model], guard=lambda *_: None)) as projector:
         projector.advance({"stock_levels/1": None})
-    replay(database, model, build_only=True)
+    replay_model(database, model, build_only=True)
     assert [table.examples for table in diff(database, model)] == [[]] * len(model.tables)
-    replay(database, model)
+    replay_model(database, model)
     rows = sorted(execute(database, "TABLE report"))
     assert rollback(database, model).position == len(history)
     assert sorted(execute(database, "TABLE report")) == rows != []

@@ -9,7 +9,7 @@ import pytest
 
 from orderwright.domain.errors import CommandRefused, Misconfigured, StoreUnavailable
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, session, status, verify
-from orderwright.workers.projector.replay import Replay
+from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events
 from tests.kit.postgres.projections import NAMES, ORDER_MODEL_NAMES, catch_up, execute, insert_unknown_event, tables
 from tests.kit.waiting import await_that
@@ -17,7 +17,7 @@ from tests.kit.waiting import await_that
 
 def rebuild(dsn: str, names: list[str] | None = None, *, page: int = 100) -> list[str]:
     """Run a rebuild and return the failure reasons."""
-    outcomes = Replay(PostgresRebuild(dsn, names, page=page)).run()
+    outcomes = replay(PostgresRebuild(dsn, names, page=page))
     assert outcomes is not None
     return [outcome.reason for outcome in outcomes if outcome.reason]
 
@@ -105,12 +105,12 @@ def test_a_rebuild_that_is_stopped_changes_nothing(database: str) -> None:
     catch_up(database)
     before = tables(database), table_definitions(database)
     pages = list[tuple[int, int]]()
-    replay = Replay(
+    outcomes = replay(
         PostgresRebuild(database, page=20),
         on_progress=lambda done, total: pages.append((done, total)),
         stopping=lambda: len(pages) == 3,
     )
-    assert replay.run() is None
+    assert outcomes is None
     assert [done for done, _ in pages] == [20, 40, 60]
     assert (tables(database), table_definitions(database)) == before
 
@@ -131,7 +131,7 @@ def test_a_rebuild_killed_half_way_leaves_the_old_tables_and_can_be_started_agai
     process.join(60)
     assert process.exitcode == -signal.SIGKILL
     assert tables(database) == before
-    outcomes = Replay(PostgresRebuild(database)).run()
+    outcomes = replay(PostgresRebuild(database))
     assert {(outcome.resumed_from, outcome.reason) for outcome in outcomes} == {(40, "")}
     assert tables(database) == before
 
