@@ -119,8 +119,10 @@ def to_stored_message(inbound: Inbound) -> RejectedMessage:
     properties = {"content-type": inbound.content_type, "content-encoding": inbound.content_encoding}
     properties |= {"reply-to": inbound.reply_to, "correlation-id": inbound.correlation_id}
     size, sha256 = _original_size_and_hash(inbound, headers)
+    cause = headers.get("x-first-death-reason")
+    broker_reason = f"dead-lettered by the broker ({cause})" if cause else "rejected by the broker"
     return RejectedMessage(
-        reason=str(headers.get("ow-reason") or _broker_reason(headers)),
+        reason=str(headers.get("ow-reason") or broker_reason),
         origin=str(headers.get("ow-queue") or headers.get("x-first-death-queue") or inbound.queue),
         body=inbound.body[:BODY_LIMIT],
         size=size,
@@ -129,11 +131,6 @@ def to_stored_message(inbound: Inbound) -> RejectedMessage:
         copy_id=str(headers.get("ow-copy") or ("" if inbound.deliveries > 1 else uuid.uuid4())),
         headers=headers | {name: _safe_text(value) for name, value in properties.items() if value},
     )
-
-
-def _broker_reason(headers: Mapping[str, object]) -> str:
-    reason = headers.get("x-first-death-reason")
-    return f"dead-lettered by the broker ({reason})" if reason else "rejected by the broker"
 
 
 def _original_size_and_hash(inbound: Inbound, headers: Mapping[str, object]) -> tuple[int, str]:

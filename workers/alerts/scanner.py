@@ -102,18 +102,14 @@ def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:
 
     A failure always raises an alert. A warning raises an alert only if an operator needs to act.
     """
-    return {
-        finding.check: Alert(why=printable(finding.why), fix=printable(finding.fix))
-        for finding in findings
-        if _should_alert(finding)
-    }
+    alerts = {}
+    for finding in findings:
+        is_persistent = finding.check in ALERTING_WARNINGS or finding.check.startswith(ALERTING_PREFIXES)
+        if finding.state == "fail" or (finding.state == "warn" and is_persistent):
+            alerts[finding.check] = Alert(why=printable(finding.why), fix=printable(finding.fix))
+    return alerts
 
 
 def all_checks_ran(findings: Iterable[Finding]) -> bool:
     """Return whether all checks ran, so that a missing alert means that the problem is absent."""
     return not any(finding.state == "fail" and finding.check in PREREQUISITE_CHECKS for finding in findings)
-
-
-def _should_alert(finding: Finding) -> bool:
-    is_persistent = finding.check in ALERTING_WARNINGS or finding.check.startswith(ALERTING_PREFIXES)
-    return finding.state == "fail" or (finding.state == "warn" and is_persistent)

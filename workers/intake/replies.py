@@ -13,6 +13,7 @@ cannot inject messages there.
 
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from queue import Empty, Full, Queue
 from typing import NamedTuple
 
@@ -96,12 +97,10 @@ class ReplySender:
         """Wait for replies and return a batch. Return an empty list once stopped."""
         replies: list[PendingReply] = []
         while not replies and not (self._stop.is_set() and self._pending.empty()):
-            try:
+            with suppress(Empty):
                 replies.append(self._pending.get(timeout=POLL_INTERVAL_S))
                 while len(replies) < BATCH_SIZE:
                     replies.append(self._pending.get_nowait())
-            except Empty:
-                continue
         return replies
 
     def _send(self, replies: Sequence[Outbound]) -> None:
