@@ -79,9 +79,8 @@ class ShopSync:
                 backoff.reset()
             except Exception as error:  # a defect that one shop triggers must not stop the others
                 schedule.poll_at = 0.0
-                pause = max(
-                    pause, backoff.next_delay(), error.retry_after_s or 0 if isinstance(error, Transient) else 0
-                )
+                retry_after_s = error.retry_after_s if isinstance(error, Transient) else None
+                pause = max(pause, backoff.next_delay(), retry_after_s or 0)
                 if not isinstance(error, OrderwrightError | LeaseLost):
                     log.exception("the pass failed", shop=connector.name)
                 elif not isinstance(error, BreakerOpen):

@@ -41,9 +41,8 @@ def render_daily_summary(channel: AlertChannel, scan: ScanResult) -> tuple[str, 
 
 
 def _subject(email: AlertEmail) -> str:
-    names = shorten(
-        "; ".join(map(check_title, [*email.new, *email.ongoing])), MAX_SUBJECT_NAMES_LENGTH, placeholder=" ..."
-    )
+    titles = "; ".join(map(check_title, [*email.new, *email.ongoing]))
+    names = shorten(titles, MAX_SUBJECT_NAMES_LENGTH, placeholder=" ...")
     if email.period:
         return f"Orderwright, {email.period[1]:%Y-%m-%d}: {names or 'no alerts'}"
     return f"Orderwright alert: {names}"
@@ -83,9 +82,8 @@ def _summary_lines(stats: DailyStats, period: tuple[datetime, datetime], now: da
 
 
 def _money(amounts: Mapping[str, int]) -> str:
-    return (
-        ", ".join(format_money(amount, currency) for currency, amount in sorted(amounts.items()) if amount) or "nothing"
-    )
+    totals = [format_money(amount, currency) for currency, amount in sorted(amounts.items()) if amount]
+    return ", ".join(totals) or "nothing"
 
 
 def _format_age(time: timedelta) -> str:

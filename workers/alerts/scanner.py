@@ -67,9 +67,8 @@ class HealthScanner:
                 with suppress(StoreUnavailable):
                     self._database_dir = target.database_directory()
         directories = filter(None, (self._data_dir, self._database_dir))
-        return ScanResult(
-            alerts=select_alerts([*findings, *check_disks(directories)]), complete=all_checks_ran(findings)
-        )
+        alerts = select_alerts([*findings, *check_disks(directories)])
+        return ScanResult(alerts=alerts, complete=all_checks_ran(findings))
 
 
 def check_disks(directories: Iterable[Path]) -> Iterator[Finding]:

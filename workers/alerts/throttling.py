@@ -121,9 +121,8 @@ def _build_email(state: AlertState, now: datetime, day: tuple[datetime, datetime
     tracked = state.known.items()
     new = [name for name, entry in tracked if entry.is_new(now)]
     ongoing = [name for name, entry in tracked if day and entry.gone is None and name not in new]
-    return AlertEmail(
-        new=new, ongoing=ongoing, resolved=[name for name, entry in tracked if entry.is_newly_resolved(now)], period=day
-    )
+    resolved = [name for name, entry in tracked if entry.is_newly_resolved(now)]
+    return AlertEmail(new=new, ongoing=ongoing, resolved=resolved, period=day)
 
 
 def _mark_active(tracked: TrackedAlert | None, alert: Alert, now: datetime) -> TrackedAlert:

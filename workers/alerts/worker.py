@@ -83,12 +83,8 @@ class AlertWorker:
         scan, now = self._scan(), self._clock()
         if not self._check_leadership():  # the lease may have expired during the scan
             return
-        state = throttling.record_scan(
-            throttling.start_schedule(self._load_state(), now, hour=self._hour),
-            scan.alerts,
-            now,
-            complete=scan.complete,
-        )
+        state = throttling.start_schedule(self._load_state(), now, hour=self._hour)
+        state = throttling.record_scan(state, scan.alerts, now, complete=scan.complete)
         email = throttling.due_email(state, now, hour=self._hour, daily=scan.complete)
         self._save_state(state if email is None else self._send(email, state, now))
 

@@ -171,9 +171,8 @@ class InboxProcessor:
     def _process(self, webhook: WebhookEvent) -> str:
         """Process a webhook and return the affected order's ID, or "" if there is none."""
         if webhook.service == SERVICES:
-            self._expedite(
-                webhook.order_id, tuple(DEPENDENCY), edit_of_key(webhook.about) or parcel_of_key(webhook.about)
-            )
+            part = edit_of_key(webhook.about) or parcel_of_key(webhook.about)
+            self._expedite(webhook.order_id, tuple(DEPENDENCY), part)
             if self._handler.policy.sync_payments and webhook.about.split(":")[1] in {"auth", "capture", "refund"}:
                 self._sync(webhook, webhook.order_id)
             return webhook.order_id

@@ -181,10 +181,8 @@ class IntakeConsumer:
         reach("after_accept_before_reply")
         remaining_outcomes = iter(outcomes)
         for message in messages:
-            self._reply(
-                message,
-                [_refused(part) if isinstance(part, Refusal) else next(remaining_outcomes) for part in message.parts],
-            )
+            own = [_refused(part) if isinstance(part, Refusal) else next(remaining_outcomes) for part in message.parts]
+            self._reply(message, own)
 
     def _accept(self, messages: Sequence[ParsedMessage], backoff: Backoff) -> Sequence[Outcome] | None:
         """Store the orders. Return None if they must be requeued because the intake is closed or retries ended."""

@@ -191,9 +191,8 @@ class EndpointSender:
             message_id=str(delivery.id),
             copy_id=f"attempt {delivery.attempts + 1}",
         )
-        log.warning(
-            "outgoing webhook failed", letter=self._dependencies.dead_letters.add(message), reason=message.reason
-        )
+        dead_letter_id = self._dependencies.dead_letters.add(message)
+        log.warning("outgoing webhook failed", letter=dead_letter_id, reason=message.reason)
         reach("after_webhook_dead_letter")
 
     def _save_health(self) -> None:

@@ -246,9 +246,8 @@ class Claims:
             if granted and not claimed:
                 claimed = self._poison_jobs.probe(steps)
             grants.return_unused(dependency, granted - claimed)
-            self._next_grant_at[dependency] = now + (
-                IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
-            )
+            interval_s = IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
+            self._next_grant_at[dependency] = now + interval_s
 
     def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
         """Distribute grants round-robin over the steps that have due jobs.
