@@ -83,9 +83,7 @@ def _add_trace_ids(_: object, __: str, entry: MutableMapping[str, Any]) -> Mutab
 
 
 def _drop_unlisted_keys(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
-    for key in [key for key in entry if key not in ALLOWED]:
-        del entry[key]
-    return entry
+    return {key: value for key, value in entry.items() if key in ALLOWED}
 
 
 def _sanitize(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
@@ -99,11 +97,8 @@ def _sanitize(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMap
     return entry
 
 
-_BIDI = {chr(code) for code in (0x061C, 0x200E, 0x200F, *range(0x202A, 0x202F), *range(0x2066, 0x206A))}
-
-
 def printable(text: str) -> str:
     """Escape control and bidirectional characters, which could manipulate a terminal or mislead a reader."""
     if text.isascii() and text.isprintable():
         return text
-    return "".join(c if c.isprintable() and c not in _BIDI else c.encode("unicode_escape").decode() for c in text)
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
