@@ -10,6 +10,7 @@ from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
 from orderwright.domain.errors import VersionConflict
 from orderwright.domain.process import OrderView, Policy
+from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.streams import order_id_of
 
 
@@ -38,3 +39,9 @@ def append(target: EventStore | Transaction, requests: Sequence[AppendRequest]) 
     for request, result in zip(requests, target.append(requests), strict=True):
         if result.outcome != "appended":
             raise VersionConflict(result.stream or request.lock, expected=result.expected, current=result.current)
+
+
+def wake_ups_for(requests: Sequence[AppendRequest]) -> list[tuple[str, str]]:
+    """Return the step and order ID of each job that the requests make due now."""
+    due = [(job.key.step.value, job.key.order_id) for item in requests for job in item.new_jobs if job.due is None]
+    return due + [(Step.ALLOCATE.value, order_id) for item in requests for order_id in item.due_now]

@@ -15,7 +15,7 @@ from msgspec import structs
 
 from orderwright.application.bundles.stock import refuse_bundle_stock
 from orderwright.application.commands.command import Command, CommandContext, OrderCommand, Transition
-from orderwright.application.commands.event_writer import append, requests_for
+from orderwright.application.commands.event_writer import append, requests_for, wake_ups_for
 from orderwright.application.commands.key_spellings import stored_spellings
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, TooLate, require_effect
 from orderwright.application.commands.stock_handler import StockHandler, stock_changes
@@ -27,13 +27,12 @@ from orderwright.application.engine.replacement_order_holds import read_replacem
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, StockTransaction
+from orderwright.application.ports.store import Meta, RecordedEvent, StockTransaction
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, NotFound, VersionConflict
 from orderwright.domain.id_encoding import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.context import after, at_all_warehouses
-from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
 from orderwright.domain.process.shipping.goods_checks import removal_times
 from orderwright.domain.process.stock.allocation import backordered_stock, update_reservations
@@ -68,7 +67,7 @@ class CommandHandler:
                 return self._attempt_order_command(command, key, actor, expect, dry_run=dry_run)
             result, appended = self.stock_handler(actor=actor, key=key, dry_run=dry_run).execute(command, expect)
             if appended:
-                self._wake_workers(appended)
+                self.send_wakeups(wake_ups_for(appended))
             return result
 
         for _ in range(MAX_ATTEMPTS - 1):
@@ -193,17 +192,13 @@ class CommandHandler:
             requests[0] = structs.replace(requests[0], due_now=allocate_now)
             reach("before_command")  # a crash point for fault tests
             append(target, requests)
-        self._wake_workers(requests)
+        self.send_wakeups(wake_ups_for(requests))
         return result
 
     def _streams_of(self, skus: set[str], context: CommandContext) -> list[str]:
         """Return the stock streams of these SKUs and of their components, at every warehouse."""
         skus = skus | {part.sku for sku in skus for part in context.recipes.get(sku, ())}
         return [processes.stock_stream(warehouse, sku) for sku in skus for warehouse in self.warehouses]
-
-    def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
-        due = [(job.key.step, job.key.order_id) for request in requests for job in request.new_jobs if job.due is None]
-        self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 
 class _MoreStockNeeded(Exception):

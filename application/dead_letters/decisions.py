@@ -14,6 +14,7 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
+from orderwright.application.commands.event_writer import wake_ups_for
 from orderwright.application.dead_letters.resolution_instructions import custom_step_options
 from orderwright.application.engine.append_requests import build_append_request
 from orderwright.application.engine.order_runner import LoadedOrder
@@ -119,7 +120,7 @@ class JobPlanner:
                 state=DeadLetterState.OBSOLETE,
                 rejection="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
             )
-        wakeups = [*_wake_ups(request), (job.step.value, job.order_id)]
+        wakeups = [*wake_ups_for([request]), (job.step.value, job.order_id)]
         summary = f"{self._name()} is due again"
         return Plan(request=request, state=DeadLetterState.RETRIED, wakeups=wakeups, summary=summary)
 
@@ -148,7 +149,7 @@ class JobPlanner:
         request = replace(request, expected={**request.expected, **stock_versions})
         next_steps = ", ".join(sorted(key.step.value for key in after.desired_jobs)) or "none"
         summary = f"{self.job} is resolved; next steps: {next_steps}"
-        return Plan(request=request, state=DeadLetterState.CONCLUDED, wakeups=_wake_ups(request), summary=summary)
+        return Plan(request=request, state=DeadLetterState.CONCLUDED, wakeups=wake_ups_for([request]), summary=summary)
 
     @property
     def _order(self) -> LoadedOrder:
@@ -278,12 +279,6 @@ def _decision_meta(record: DeadLetterRecord, action: str, operator: Operator) ->
     command_id = f"{action}:letter-{record.id}:{uuid4()}"
     order_id = record.run.order_id if record.run else ""
     return Meta(command_id=command_id, causation_id=command_id, correlation_id=order_id, actor=operator.by)
-
-
-def _wake_ups(request: AppendRequest) -> list[tuple[str, str]]:
-    due = [(desired.key.step.value, desired.key.order_id) for desired in request.new_jobs if desired.due is None]
-    due += [(Step.ALLOCATE.value, order_id) for order_id in request.due_now]
-    return due
 
 
 def _content_type(record: DeadLetterRecord) -> str:
