@@ -12,12 +12,7 @@ from orderwright.application.customer import customer_of
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.order_stages import (
-    ORDER_STATUSES,
-    FulfillmentStatus,
-    OrderStatus,
-    PaymentStatus,
-)
+from orderwright.application.projections import order_stages
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.returns.queries import return_entry
 from orderwright.domain.bundles import as_ordered
@@ -69,9 +64,9 @@ def build_order(
     person = keys.decrypt_person(placed.person) if keys else None
     return Order(
         order_id=decode_id(summary.order_id),
-        status=cast("OrderStatus", ORDER_STATUSES[summary.stage]),
-        payment_status=cast("PaymentStatus", summary.payment),
-        fulfillment_status=cast("FulfillmentStatus", summary.fulfillment),
+        status=cast("order_stages.OrderStatus", order_stages.ORDER_STATUSES[summary.stage]),
+        payment_status=cast("order_stages.PaymentStatus", summary.payment),
+        fulfillment_status=cast("order_stages.FulfillmentStatus", summary.fulfillment),
         outcome=cast("Outcome | None", summary.outcome),
         holds=tuple(dict.fromkeys(summary.holds)),
         cancel_reason=summary.cancel_reason,

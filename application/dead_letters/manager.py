@@ -16,16 +16,8 @@ from datetime import datetime
 from itertools import groupby
 
 from orderwright.application.commands.result import EffectChanged
-from orderwright.application.dead_letters.decisions import (
-    Change,
-    DecisionContext,
-    JobPlanner,
-    MessagePlanner,
-    MessageRetrier,
-    Operator,
-    Outcome,
-    Plan,
-)
+from orderwright.application.dead_letters import decisions
+from orderwright.application.dead_letters.decisions import Change, DecisionContext, Operator, Outcome, Plan
 from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
 from orderwright.application.dead_letters.resolution_instructions import advice
 from orderwright.application.engine.append_requests import with_reservations
@@ -80,7 +72,7 @@ class DeadLetterManager:
     send_wakeups: SendWakeUps
     policy: Policy
     warehouses: tuple[Warehouse, ...]
-    messages: MessageRetrier
+    messages: decisions.MessageRetrier
     encrypt_note: NoteEncryptor = plaintext_note
     resend_webhooks: Callable[[Sequence[int]], None] | None = None
 
@@ -154,8 +146,8 @@ class DeadLetterManager:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
             if record.run is None:
-                return MessagePlanner(record, context, operator).retry(self.messages)
-            return JobPlanner(record, record.run, context, self.policy, operator).retry()
+                return decisions.MessagePlanner(record, context, operator).retry(self.messages)
+            return decisions.JobPlanner(record, record.run, context, self.policy, operator).retry()
 
         return self._decide(ids, plan, operator)
 
@@ -166,8 +158,8 @@ class DeadLetterManager:
             if record.state is not DeadLetterState.OPEN:
                 return Plan(rejection=_not_open_message(record))
             if record.run is None or not context.has_order(record):
-                return MessagePlanner(record, context, operator).discard()
-            return JobPlanner(record, record.run, context, self.policy, operator).discard()
+                return decisions.MessagePlanner(record, context, operator).discard()
+            return decisions.JobPlanner(record, record.run, context, self.policy, operator).discard()
 
         return self._decide(ids, plan, operator)
 
@@ -178,8 +170,8 @@ class DeadLetterManager:
             if record.state is not DeadLetterState.DISCARDED:
                 return Plan(rejection=f"cannot restore the dead letter: it is {record.state.value}, not discarded")
             if record.run is None or not context.has_order(record):
-                return MessagePlanner(record, context, operator).restore()
-            return JobPlanner(record, record.run, context, self.policy, operator).restore()
+                return decisions.MessagePlanner(record, context, operator).restore()
+            return decisions.JobPlanner(record, record.run, context, self.policy, operator).restore()
 
         return self._decide(ids, plan, operator)
 
@@ -206,7 +198,7 @@ class DeadLetterManager:
                 return Plan(rejection=str(error))
             if expect is not None and expect != _summaries(changes):
                 raise EffectChanged
-            return JobPlanner(record, job, context, self.policy, operator).resolve(changes, versions)
+            return decisions.JobPlanner(record, job, context, self.policy, operator).resolve(changes, versions)
 
         return self._decide([dead_letter_id], plan, operator)[0]
 
@@ -230,7 +222,7 @@ class DeadLetterManager:
             if current.state is not DeadLetterState.OPEN:
                 raise CommandRefused(_not_open_message(current))
             copy = decision.copy(record, body, hashlib.sha256(body).hexdigest(), note)
-            request = MessagePlanner(record, context, operator).edit_request(copy)
+            request = decisions.MessagePlanner(record, context, operator).edit_request(copy)
             result = decision.append([request])[0]
             if result.outcome != "appended":
                 raise CommandRefused(
