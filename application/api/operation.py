@@ -146,9 +146,7 @@ def stored_id(text: str, field: str) -> str:
 
 
 def _as_text(value: object) -> object:
-    if isinstance(value, int):
-        return str(value).lower()
-    return value
+    return str(value).lower() if isinstance(value, int) else value
 
 
 def _from_text(value: object) -> object:

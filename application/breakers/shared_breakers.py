@@ -192,11 +192,10 @@ class SharedBreakers:
             forced = breaker.forced and not breaker.is_override_expired(self._now())
             if forced or breaker.state not in {model.State.CLOSED, model.State.RECOVERING}:
                 return
-            rate = self._normal_rate(local)
             event = model.Trip(
                 why=tripped.reason,
                 failure_rate=tripped.failure_rate,
-                normal_rate=rate,
+                normal_rate=self._normal_rate(local),
                 jitter=self._random(),
                 orders=tripped.orders,
             )

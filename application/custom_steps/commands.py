@@ -158,13 +158,12 @@ class SkipStep(_StepCommand):
         awaits_undo = task is not None and is_undoing(view, task)
         if awaits_undo and run.undo_skipped:
             raise TooLate("the undo is already skipped, and the order continues once no worker is calling it")
-        note = context.encrypt(view, self.note)
         event = CustomStepSignaled(
             name=self.name,
             parcel=parcel,
             outcome="skipped",
             by=context.actor,
-            note=note,
+            note=context.encrypt(view, self.note),
             awaits_undo=awaits_undo,
             at=context.now,
         )

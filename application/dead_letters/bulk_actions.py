@@ -68,15 +68,11 @@ class Redrive:
             page = self.source.page(matching, after=after, limit=min(batch_size, remaining))
             if not page:
                 break
-            tally.stopped = self._throttle(tally, started_at)
+            next_batch_at = started_at + (tally.done + tally.not_done) / self.rate if self.rate else started_at
+            tally.stopped = self.wait(max(0.0, next_batch_at - self.clock()))
             if tally.stopped:
                 break
             tally.add(self.decide([record.id for record in page]))
             self.on_progress(tally.done + tally.not_done, tally.total)
             after = page[-1].id
         return tally
-
-    def _throttle(self, tally: RedriveProgress, started_at: float) -> bool:
-        """Wait until the rate allows the next batch. Return True if a stop was requested."""
-        due = started_at + (tally.done + tally.not_done) / self.rate if self.rate else started_at
-        return self.wait(max(0.0, due - self.clock()))

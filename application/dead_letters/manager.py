@@ -286,8 +286,7 @@ class DeadLetterManager:
             self._publish([plan.message for plan in applicable.values() if plan.message])
             conflicts = _append(decision, applicable)
             applied = {key: plan for key, plan in applicable.items() if key not in conflicts}
-            notes = {key: plan.state for key, plan in applied.items() if plan.state}
-            decision.resolve([_note(key, state, operators[key]) for key, state in notes.items()])
+            decision.resolve([_note(key, plan.state, operators[key]) for key, plan in applied.items() if plan.state])
         for key, plan in applied.items():
             outcomes[key] = Outcome(letter=key, done=not plan.rejection, message=plan.rejection or plan.summary)
             wake_ups += plan.wakeups

@@ -119,8 +119,10 @@ class Heartbeat:
 
 def main(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) -> int:
     """Run `health live|ready [--runtime-dir DIR]`. Return 0 if healthy, 1 if not, or 2 for a usage error."""
-    probe, directory = _parse_arguments(list(arguments), environment)
-    if not probe or not directory:
+    has_option = len(arguments) == 3 and arguments[1] == "--runtime-dir"
+    directory = arguments[2] if has_option else environment.get(RUNTIME_DIR_VARIABLE, "")
+    probe = arguments[0] if has_option or len(arguments) == 1 else ""
+    if probe not in {"live", "ready"} or not directory:
         sys.stderr.write(f"orderwright: {USAGE}\n")
         return 2
     results = [evaluate_probe(path, probe, time.monotonic()) for path in sorted(Path(directory).glob(f"*{SUFFIX}"))]
@@ -128,13 +130,6 @@ def main(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) 
     healthy = all(passed for passed, _ in results)
     (sys.stdout if healthy else sys.stderr).write("\n".join(message for _, message in results) + "\n")
     return 0 if healthy else 1
-
-
-def _parse_arguments(arguments: list[str], environment: Mapping[str, str]) -> tuple[str, str]:
-    directory = environment.get(RUNTIME_DIR_VARIABLE, "")
-    if len(arguments) == 3 and arguments[1] == "--runtime-dir":
-        directory, arguments = arguments[2], arguments[:1]
-    return (arguments[0], directory) if arguments in (["live"], ["ready"]) else ("", "")
 
 
 def evaluate_probe(path: Path, probe: str, now: float) -> tuple[bool, str]:
