@@ -4,7 +4,6 @@ The checks examine the cluster's members, quorum and alarms. They also detect wh
 wiped or restored from a backup.
 """
 
-from collections import Counter
 from collections.abc import Iterator
 
 from orderwright.application.doctor.findings import Finding
@@ -20,25 +19,21 @@ def check_cluster(cluster: ClusterStatus | None) -> Iterator[Finding]:
     if cluster is None:
         return
     unreachable = [member for member in cluster.members if member.error]
+    reachable = f"{len(cluster.members) - len(unreachable)} of {len(cluster.members)} members reachable"
     if cluster.quorum_error:
-        why = f"{_reachability(cluster)}, no quorum: {cluster.quorum_error}"
+        why = f"{reachable}, no quorum: {cluster.quorum_error}"
         fix = "start the unreachable etcd members; until then, Orderwright cannot acquire leases or change settings"
         yield Finding.fail(CHECK, why, fix=fix)
     elif unreachable:
-        why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
+        why = f"{reachable}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
         fix = (
             "start the unreachable etcd member or check its log; `etcdctl endpoint status` shows the state of a member"
         )
         yield Finding.warn(CHECK, why, fix=fix)
     else:
-        yield Finding.ok(CHECK, f"{_reachability(cluster)}, {_describe(cluster)}")
+        yield Finding.ok(CHECK, f"{reachable}, {_describe(cluster)}")
     yield from _inconsistencies(cluster)
     yield from _alarms(cluster)
-
-
-def _reachability(cluster: ClusterStatus) -> str:
-    reachable = sum(not member.error for member in cluster.members)
-    return f"{reachable} of {len(cluster.members)} members reachable"
 
 
 def _describe(cluster: ClusterStatus) -> str:
@@ -59,7 +54,7 @@ def _inconsistencies(cluster: ClusterStatus) -> Iterator[Finding]:
         why = f"the members follow different leaders: {leaders}"
         fix = f"if this persists, check the network and that all members belong to one cluster ({DOCS})"
         yield Finding.warn("etcd leader", why, fix=fix)
-    versions = Counter(member.version for member in members)
+    versions = {member.version for member in members}
     if len(versions) > 1:
         why = f"the members run different versions: {', '.join(sorted(versions))}"
         yield Finding.warn("etcd version", why, fix="finish the upgrade so that all etcd members run the same version")

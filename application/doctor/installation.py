@@ -138,27 +138,23 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
 
 
 def _pooler(status: health_queries.PoolerStatus) -> Iterator[Finding]:
-    match status:
-        case "in the way":
-            why = (
-                "all connections go through a pooler. As a result, migrations and event replays cannot run, and "
-                "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
-                "until its lease expires"
-            )
-            fix = "set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
-            yield Finding.warn("pooler", why, fix=fix)
-        case "passed by":
-            yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
-        case "none":
-            pass
+    if status == "in the way":
+        why = (
+            "all connections go through a pooler. As a result, migrations and event replays cannot run, and "
+            "processes must poll for new work. If a worker crashes, other workers cannot take over its jobs "
+            "until its lease expires"
+        )
+        fix = "set ORDERWRIGHT_DIRECT_URL to a PostgreSQL URL that bypasses the pooler"
+        yield Finding.warn("pooler", why, fix=fix)
+    elif status == "passed by":
+        yield Finding.ok("pooler", "the direct_url setting bypasses the connection pooler")
 
 
 def migrations(pending: Sequence[str], diagnosis: health_queries.ServerDiagnosis) -> Iterator[Finding]:
     """Check for pending migrations and for processes that run an older release."""
     if pending:
         why = f"the database lacks {summarize_migrations(pending)}"
-        fix = "apply the migrations with `orderwright migrate up`"
-        yield Finding.fail("migrations", why, fix=fix)
+        yield Finding.fail("migrations", why, fix="apply the migrations with `orderwright migrate up`")
         return
     yield Finding.ok("migrations", "up to date")
     yield Finding.ok("pgmq", diagnosis.pgmq())

@@ -50,8 +50,7 @@ def recent_restore(restore: Restore | None, now: datetime) -> Iterator[Finding]:
 
 def _append_only(*, guarded: bool) -> Finding:
     if guarded:
-        why = "the events table rejects UPDATE, DELETE and TRUNCATE"
-        return Finding.ok("append-only", why, promise="P41")
+        return Finding.ok("append-only", "the events table rejects UPDATE, DELETE and TRUNCATE", promise="P41")
     why = "the trigger that makes events append-only is missing or disabled"
     fix = "enable the trigger in PostgreSQL with `ALTER TABLE events ENABLE TRIGGER events_are_for_ever;`"
     return Finding.fail("append-only", why, fix=fix, promise="P41")
@@ -66,8 +65,7 @@ def _privileges(unrestricted: Sequence[str]) -> Finding:
             "(docs/operations/postgres.md)"
         )
         return Finding.warn("event rights", why, fix=fix, promise="P41")
-    why = "connected logins can append events but not modify them"
-    return Finding.ok("event rights", why, promise="P41")
+    return Finding.ok("event rights", "connected logins can append events but not modify them", promise="P41")
 
 
 def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
@@ -107,6 +105,5 @@ def _long_transactions(load: ServerLoad) -> Finding:
 def _connections(load: ServerLoad) -> Finding:
     why = f"{load.connections} of {load.max_connections} connections are in use"
     if load.connections > MAX_CONNECTION_USAGE * load.max_connections:
-        fix = "raise max_connections, or run fewer processes"
-        return Finding.warn("connections", why, fix=fix)
+        return Finding.warn("connections", why, fix="raise max_connections, or run fewer processes")
     return Finding.ok("connections", why)

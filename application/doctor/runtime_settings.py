@@ -59,11 +59,10 @@ def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool)
             f"this host has seen version {saved.version}, the store has {current.version}: changes were "
             "lost from the settings store"
         )
-        path = cached.path
         fix = (
             "restore the settings with `orderwright settings restore --reason ...`"
             if uses_etcd
-            else f"reapply the lost changes until the stored version is newer than this host's, or remove {path} "
+            else f"reapply the lost changes until the stored version is newer than this host's, or remove {cached.path} "
             "(the cached settings) and restart Orderwright"
         )
         yield Finding.fail("lost settings", why, fix=fix)

@@ -51,50 +51,45 @@ def audit_all(
 
 
 def _missing_jobs(check: str, lost: Sequence[StuckOrder], *, promise: str) -> Finding:
-    listed = _format_orders([order.order_id for order in lost])
+    listed = _first_few([decode_id(order.order_id) for order in lost])
     why = f"these orders are stuck because a job is missing from the job queue: {listed}"
     fix = "list the missing jobs with `orderwright jobs audit`, then recreate them with `orderwright jobs rebuild`"
     return Finding.fail(check, why, fix=fix, promise=promise)
 
 
-def _format_orders(order_ids: Sequence[str]) -> str:
-    names = [decode_id(order_id) for order_id in order_ids[:MAX_LISTED]]
-    return ", ".join(names) + (" and more" if len(order_ids) > MAX_LISTED else "")
+def _first_few(names: Sequence[str]) -> str:
+    return ", ".join(names[:MAX_LISTED]) + (" and more" if len(names) > MAX_LISTED else "")
 
 
 def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
     if not silent:
         return Finding.ok("parcels under way", "all shipments have recent tracking updates")
     order_id, number, _ = silent[0]
-    listed = ", ".join(
-        f"{decode_id(order)} parcel {parcel} ({tracking})" for order, parcel, tracking in silent[:MAX_LISTED]
-    )
-    why = f"no recent tracking update for {listed}" + (" and more" if len(silent) > MAX_LISTED else "")
+    listed = _first_few([f"{decode_id(order)} parcel {parcel} ({tracking})" for order, parcel, tracking in silent])
     fix = (
         "ask the carrier, then record the answer with `orderwright orders parcel "
         f"{shell_quote_id(order_id)} {number} lost` (or `returned` or `delivered`)"
     )
-    return Finding.warn("parcels under way", why, fix=fix)
+    return Finding.warn("parcels under way", f"no recent tracking update for {listed}", fix=fix)
 
 
 def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
-    listed = ", ".join(f"{decode_id(order)} parcel {number}" for order, number, _ in picks[:MAX_LISTED])
-    why = f"overdue at the warehouse: {listed}" + (" and more" if len(picks) > MAX_LISTED else "")
+    listed = _first_few([f"{decode_id(order)} parcel {number}" for order, number, _ in picks])
     fix = (
         "list the waiting parcels with `orderwright parcels list`; add --ready to list the store pickup "
         "parcels that customers have not collected"
     )
-    return Finding.warn("late parcels", why, fix=fix)
+    return Finding.warn("late parcels", f"overdue at the warehouse: {listed}", fix=fix)
 
 
 def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Finding:
     """Report closed orders that still hold funds. Expired authorizations hold none and are ignored."""
     held = diagnosis.open_authorizations(MAX_LISTED, newest=newest)
-    owed = [order for order in held if not order.refused]
+    owed = [order.order_id for order in held if not order.refused]
     if owed:
-        why = f"funds are still authorized for closed orders: {_format_orders([order.order_id for order in owed])}"
+        why = f"funds are still authorized for closed orders: {_first_few([decode_id(order) for order in owed])}"
         fix = (
-            f"find the payment with `orderwright orders show {shell_quote_id(owed[0].order_id)} --json`, then "
+            f"find the payment with `orderwright orders show {shell_quote_id(owed[0])} --json`, then "
             "void the authorization at the gateway"
         )
         return Finding.fail("held money", why, fix=fix, promise="P12")
