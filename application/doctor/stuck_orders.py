@@ -2,19 +2,23 @@
 
 An order is stuck if a job that it needs is missing from the job queue. By default, the check examines only unfinished
 orders that have no job in the queue. A full scan reads the events of every order, so it also finds orders that lack
-only some of their jobs.
+only some of their jobs. An open order can also get stuck if one of its custom steps no longer exists in the code.
 """
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
+from orderwright.application.custom_steps.definition import CustomStep, load_steps
+from orderwright.application.custom_steps.queries import open_orders
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders
 from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.health_queries import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
+from orderwright.domain.errors import Misconfigured
 from orderwright.domain.id_encoding import decode_id, shell_quote_id
-from orderwright.domain.process import Policy
+from orderwright.domain.process import OrderView, Policy
 
 MAX_CANDIDATES = 1000
 MAX_LISTED = 5
@@ -48,6 +52,34 @@ def audit_all(
         yield _missing_jobs("audit", lost, promise="P3")
     else:
         yield Finding.ok("audit", "no jobs are missing from the job queue", promise="P3")
+
+
+def check_custom_steps(store: EventReader, diagnosis: OrderDiagnosis, paths: Sequence[str]) -> Iterator[Finding]:
+    """Compare the steps of open orders with those that `paths`, the setting `custom_steps`, names."""
+    try:
+        steps = load_steps(paths)
+    except Misconfigured as error:
+        fix = "correct the setting, or run this command where the workers' code is installed"
+        yield Finding.warn("custom steps", str(error), fix=fix)
+        return
+    orders = open_orders(store, diagnosis.orders_with_custom_steps)
+    missing = Counter(name for view in orders for name in _missing_functions(view, steps))
+    if missing:
+        listed = ", ".join(f"{name} ({count} open order(s))" for name, count in sorted(missing.items()))
+        fix = (
+            "keep a step in the setting custom_steps until its orders are closed; `when=lambda order: False` retires it"
+        )
+        yield Finding.warn("custom steps", f"orders may need code that no longer exists: {listed}", fix=fix)
+    elif steps:
+        yield Finding.ok("custom steps", ", ".join(steps))
+
+
+def _missing_functions(view: OrderView, steps: Mapping[str, CustomStep]) -> Iterator[str]:
+    """Yield finished steps too, because a cancellation undoes them and an address change may repeat them."""
+    for planned in view.process.custom_steps.planned:
+        step = steps.get(planned.name)
+        if (planned.has_run and not (step and step.run)) or (planned.has_undo and not (step and step.undo)):
+            yield planned.name
 
 
 def _missing_jobs(check: str, lost: Sequence[StuckOrder], *, promise: str) -> Finding:

@@ -8,15 +8,12 @@ from orderwright.application.attention import health_findings as attention_healt
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.doctor import (
     Checks,
-    custom_steps,
     encryption,
     etcd,
-    incoming_webhooks,
     installation,
     integrity,
     job_queue,
-    outbox,
-    outgoing_webhooks,
+    messaging,
     pipeline_overview,
     postgres_safety,
     runtime_settings,
@@ -75,7 +72,7 @@ def health_checks(
             ),
             "bottleneck": lambda: pipeline_overview.examine_bottleneck(runtime.queries.pipeline.bottleneck()),
             "planning": lambda: job_queue.allocation(storage.diagnosis(), runtime.live_settings.current),
-            "outbox": lambda: outbox.examine(storage.outbox()),
+            "outbox": lambda: messaging.outbox(storage.outbox()),
             "master key": lambda: encryption.examine_all(
                 lambda: _master_key(storage, embedded=embedded),
                 runtime.customers.email_links,
@@ -83,8 +80,8 @@ def health_checks(
                 verify_all=verify_all,
             ),
             "promises": lambda: postgres_safety.examine(storage.diagnosis(), embedded=embedded),
-            "hints": lambda: incoming_webhooks.examine(runtime.webhooks.inbox().counts()),
-            "outgoing webhooks": lambda: outgoing_webhooks.examine(runtime.outgoing_webhooks.store().statuses()),
+            "hints": lambda: messaging.incoming_webhooks(runtime.webhooks.inbox().counts()),
+            "outgoing webhooks": lambda: messaging.outgoing_webhooks(runtime.outgoing_webhooks.store().statuses()),
             "shops": lambda: [shop.finding for shop in runtime.queries.shops()],
             "orders": lambda: stuck_orders.examine(
                 storage.store(),
@@ -93,7 +90,9 @@ def health_checks(
                 silence_s=settings.parcel_overdue_after_s,
                 verify_all=verify_all,
             ),
-            "custom steps": lambda: custom_steps.examine(storage.store(), storage.diagnosis(), settings.custom_steps),
+            "custom steps": lambda: stuck_orders.check_custom_steps(
+                storage.store(), storage.diagnosis(), settings.custom_steps
+            ),
             "attention": lambda: attention_health_findings.run_checks(runtime.queries.attention),
         },
         full_scans={

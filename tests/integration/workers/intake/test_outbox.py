@@ -17,7 +17,7 @@ from werkzeug.test import Client
 from orderwright import Refusal, StoreUnavailable, outbox
 from orderwright.application.diagnostics import failpoints
 from orderwright.application.diagnostics.trace_context import use_traceparent
-from orderwright.application.doctor.outbox import examine
+from orderwright.application.doctor import messaging
 from orderwright.application.ports.dead_letters import Filter
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.submission import MAX_BYTES
@@ -165,10 +165,10 @@ def test_old_pending_orders_are_reported_and_never_pruned(connection, forwarder,
     outbox.submit(connection, order_line(1))
     forwarder.forward_batch()
     outbox.submit(connection, order_line(2))
-    assert [finding.state for finding in examine(table)] == ["ok"]
+    assert [finding.state for finding in messaging.outbox(table)] == ["ok"]
     connection.execute("UPDATE orderwright_outbox SET created_at = now() - interval '1 year'")
     assert (table.prune(RETENTION), table.prune(timedelta(0))) == (0, 1)
-    assert [finding.state for finding in examine(table)] == ["fail"]
+    assert [finding.state for finding in messaging.outbox(table)] == ["fail"]
 
 
 def test_metrics_report_the_backlog_without_an_intake_and_survive_a_blocked_outbox(connection, runtime, monkeypatch):
@@ -195,7 +195,7 @@ def test_the_documented_privileges_are_required_and_sufficient(connection, empty
     with closing(Database(make_conninfo(empty_database, options=f"-c role={role}"))) as database:
         table = PostgresOutbox(database)
         with pytest.raises(StoreUnavailable, match="needs SELECT, UPDATE and DELETE"):
-            list(examine(table))
+            list(messaging.outbox(table))
         assert table.backlog()[0] == 1
         connection.execute(f"GRANT SELECT, UPDATE, DELETE ON orderwright_outbox TO {role}")
         table.process_batch(lambda batch: dict.fromkeys(batch, outbox.OutboxStatus(state="accepted")))

@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 
 from orderwright import commands
 from orderwright.application.dead_letters.decisions import Operator
-from orderwright.application.doctor.outgoing_webhooks import examine
+from orderwright.application.doctor import messaging
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.ports.dead_letters import Filter
@@ -293,7 +293,7 @@ def test_outage_opens_the_breaker_bounds_the_queue_and_loses_nothing(shop, webho
     [status] = webhooks.manager.statuses()
     assert (status.breaker, status.pending) == ("open", 20)
     assert not any(delivery.failures for delivery in webhooks.manager.deliveries())
-    assert "10 minutes behind (cannot connect" in next(examine([replace(status, lag_s=600)])).why
+    assert "10 minutes behind (cannot connect" in next(messaging.outgoing_webhooks([replace(status, lag_s=600)])).why
     receiver.listen()
     webhooks.retry()
     assert len(receiver.events()) == 21
@@ -418,7 +418,7 @@ def test_status_410_disables_the_endpoint_until_an_operator_enables_it(shop, web
     shop.place("B")
     webhooks.retry()
     assert len(receiver.requests) == 1
-    assert "was disabled" in next(examine(webhooks.manager.statuses())).why
+    assert "was disabled" in next(messaging.outgoing_webhooks(webhooks.manager.statuses())).why
     webhooks.manager.set_enabled(1, enabled=True, actor="test")
     webhooks.send()
     assert len(receiver.events()) == 2

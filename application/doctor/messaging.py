@@ -1,0 +1,78 @@
+"""Health checks for the messages that Orderwright exchanges with other systems: the outbox and the webhooks.
+
+The checks report these conditions:
+
+- Submitted orders have waited too long in the transactional outbox table.
+- The processing of incoming webhooks is pending or has failed.
+- Deliveries of outgoing webhooks to an endpoint are delayed, or the endpoint returned HTTP 410 (Gone).
+"""
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+
+from orderwright.application.doctor.findings import Finding
+from orderwright.application.intake.outbox_interface import Outbox
+from orderwright.application.ports.incoming_webhooks import WebhookCounts
+from orderwright.application.ports.outgoing_webhooks import EndpointStatus
+
+MAX_OUTBOX_WAIT = timedelta(minutes=1)
+MAX_ENDPOINT_LAG_S = 300.0
+
+
+def outbox(table: Outbox | None) -> Iterator[Finding]:
+    """Check that orders leave the outbox, if one is configured. The dead-letter check reports rejected orders."""
+    if table is None:
+        return
+    table.check_privileges()
+    pending, age = table.backlog()
+    why = f"pending orders: {pending}"
+    if age <= MAX_OUTBOX_WAIT:
+        yield Finding.ok("outbox", why)
+    else:
+        why += f"; the oldest has waited {age.total_seconds():.0f} s"
+        fix = "run `orderwright intake` with `outbox_url` set, and check its log and the `intake_open` setting"
+        yield Finding.fail("outbox", why, fix=fix)
+
+
+def incoming_webhooks(stats: WebhookCounts) -> Iterator[Finding]:
+    """Check the inbox. Yields nothing if it holds no webhooks."""
+    if stats.polling_fails_since:
+        why = f"polling the payment provider's events has failed since {stats.polling_fails_since:%Y-%m-%d %H:%M} UTC"
+        yield Finding.warn("provider events", why, fix="check the worker's log and the payment provider's API key")
+    if stats.newest is None:
+        return
+    if stats.waiting:
+        why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
+        fix = "make sure that `orderwright web --serve webhooks` is running, and check its log"
+        yield Finding.warn("hints", why, fix=fix)
+    elif stats.abandoned:
+        why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
+        fix = "review the failed webhooks in the dashboard or logs of the service that sent them"
+        yield Finding.warn("hints", why, fix=fix)
+    else:
+        why = f"{stats.received} webhook(s) received in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
+        yield Finding.ok("hints", why)
+
+
+def outgoing_webhooks(endpoints: Sequence[EndpointStatus]) -> Iterator[Finding]:
+    """Yield one finding, or none without endpoints. The dead-letter check reports deliveries that failed."""
+    if problems := [problem for endpoint in endpoints if (problem := _problem(endpoint))]:
+        yield Finding.warn("outgoing webhooks", "; ".join(why for why, _ in problems), fix=problems[0][1])
+    elif endpoints:
+        enabled, pending = sum(each.enabled for each in endpoints), sum(each.pending for each in endpoints)
+        why = f"{enabled} of {len(endpoints)} endpoints enabled, {pending} deliveries pending"
+        yield Finding.ok("outgoing webhooks", why)
+
+
+def _problem(endpoint: EndpointStatus) -> tuple[str, str] | None:
+    """Return an endpoint's problem and its fix."""
+    if not endpoint.enabled and endpoint.last_error == "HTTP 410":
+        why = f"endpoint {endpoint.id} was disabled because it responded with HTTP 410"
+        return why, f"enable the endpoint with `orderwright webhooks enable {endpoint.id}`, or remove the endpoint"
+    if not endpoint.enabled or endpoint.lag_s < MAX_ENDPOINT_LAG_S:
+        return None
+    why = f"endpoint {endpoint.id} is {endpoint.lag_s / 60:.0f} minutes behind"
+    inspect = f"list the pending webhooks with `orderwright webhooks deliveries {endpoint.id} --state pending`"
+    if endpoint.last_error:
+        return f"{why} ({endpoint.last_error})", inspect
+    return why, f"check that `orderwright webhook-sender` is running, then {inspect}"
