@@ -8,7 +8,7 @@ A job's ordinal is usually the number of earlier runs of its step plus one, so e
 In the state, `open` is an external call that has no result yet, a `stood_down` parcel is cancelled, and a `lapsed`
 authorization must be replaced. `payment.remainder()` is authorized money that is neither captured nor voided.
 `order.to_plan()` returns the units that still need a parcel, and `order.waits()` says whether some are backordered.
-`blocks(view, point)` says whether a custom step must finish before that built-in step.
+`progress.blocks(view, point)` says whether a custom step must finish before that built-in step.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,13 +33,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.ordinals import ReturnEmail, Template
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
-from orderwright.domain.process.custom_steps.progress import (
-    are_all_done,
-    awaits_signal,
-    blocks,
-    custom_step_jobs,
-    is_stalled,
-)
+from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import timing
 from orderwright.domain.process.payments.balance import refunds_due
@@ -91,7 +85,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     )
     if view.returns.by_number:
         jobs = jobs.union(_return_label_jobs(view))
-    if view.process.custom_steps.planned and not are_all_done(view):
+    if view.process.custom_steps.planned and not progress.are_all_done(view):
         jobs = _with_custom_steps(view, jobs)
     payment = view.payment
     recovery = view.process.recovery
@@ -111,8 +105,8 @@ def _with_custom_steps(view: OrderView, jobs: frozenset[DesiredJob]) -> frozense
     """Add the jobs of the custom steps. The order closes only after all of them, including their undos."""
     close = _job(view, Step.CLOSE)
     can_close = close in jobs
-    custom = frozenset(custom_step_jobs(view, can_close=can_close, has_owed_surplus=bool(owed_surplus(view))))
-    if custom or (can_close and blocks(view, "close")):
+    custom = frozenset(progress.custom_step_jobs(view, can_close=can_close, has_owed_surplus=bool(owed_surplus(view))))
+    if custom or (can_close and progress.blocks(view, "close")):
         return (jobs - {close}) | custom
     return jobs
 
@@ -129,7 +123,7 @@ def _is_checkout_read_delayed(view: OrderView, policy: Policy) -> bool:
     payment = view.payment
     if not policy.sync_payments or order.is_ending() or payment.authorizations or payment.synced_at:
         return False
-    is_delayed = bool(order.holds) or (blocks(view, "authorize") and awaits_signal(view))
+    is_delayed = bool(order.holds) or (progress.blocks(view, "authorize") and progress.awaits_signal(view))
     return is_delayed and order.payment_tokens()[-1].startswith(policy.paid_before)  # the customer paid at checkout
 
 
@@ -271,7 +265,7 @@ def _jobs_before_surcharge(view: OrderView, policy: Policy) -> Iterator[DesiredJ
         yield from _edit_jobs(view, order.editing.number)
     if order.risk is None and HoldReason.RECOVERY not in order.holds:
         yield _job(view, Step.RISK, ordinal=order.changes + 1)
-    if order.holds or blocks(view, "authorize"):
+    if order.holds or progress.blocks(view, "authorize"):
         yield from _hold_jobs(view)
 
 
@@ -353,8 +347,8 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield from _reauthorization_jobs(view)
     elif not order.to_plan():
         return
-    elif blocks(view, "authorize" if payment.authorized is None else "allocate"):
-        if is_stalled(view, "allocate"):  # during a step that ends soon, the order keeps its reserved stock
+    elif progress.blocks(view, "authorize" if payment.authorized is None else "allocate"):
+        if progress.is_stalled(view, "allocate"):  # during a step that ends soon, the order keeps its reserved stock
             yield from _backorder_pause_jobs(view)
     elif payment.authorized is None:
         if payment.open is None:
@@ -368,7 +362,7 @@ def _planning_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
 
 def _step_delays_reauthorization(view: OrderView) -> bool:
     """Return whether a step before `authorize` is unfinished. Goods that have shipped are charged regardless."""
-    return blocks(view, "authorize") and all(map(view.payment.is_paid, view.handed_over()))
+    return progress.blocks(view, "authorize") and all(map(view.payment.is_paid, view.handed_over()))
 
 
 def _was_never_assessed(view: OrderView) -> bool:
@@ -392,7 +386,7 @@ def _parcel_jobs(view: OrderView) -> Iterator[DesiredJob]:
             yield from _follow_up_jobs(view, number, parcel)
         elif parcel.picking:
             yield _picking_job(view, number, parcel)
-        elif not (blocked or blocks(view, "dispatch", number)):
+        elif not (blocked or progress.blocks(view, "dispatch", number)):
             job = _dispatch_job(view, number, parcel)
             needs_own_authorization = job.key.step in _DISPATCH_STEPS and view.payment.one_capture
             if not (needs_own_authorization and timing.awaits_capture(view)):
@@ -439,7 +433,7 @@ def _must_cancel_pick(view: OrderView, parcel: Fulfillment) -> bool:
     """Return whether the order's state, an address change or a voided label requires cancelling an active pick."""
     if not parcel.picking or parcel.leaving:  # with `leaving`, the warehouse has already refused to cancel it
         return False
-    if parcel.created and blocks(view, "dispatch", fulfillment_number(parcel.created.fulfillment_id)):
+    if parcel.created and progress.blocks(view, "dispatch", fulfillment_number(parcel.created.fulfillment_id)):
         return True
     needs_label = parcel.voided or parcel.outdated or (parcel.address != view.order.address and not parcel.is_pickup())
     return needs_label or _stops_parcels(view)

@@ -19,15 +19,8 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.payment import Payment
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core import events as process_events
+from orderwright.domain.process.core import shop_connection as shops
 from orderwright.domain.process.core.jobs import Step
-from orderwright.domain.process.core.shop_connection import (
-    ParcelReported,
-    ShopConflictDetected,
-    ShopConnection,
-    ShopOrderRead,
-    ShopRefundRecorded,
-)
-from orderwright.domain.process.core.shop_connection import evolve as evolve_shop
 from orderwright.domain.returns import Returns
 from orderwright.domain.streams import category_of, fulfillment_id, fulfillment_number, returns_stream, stock_stream
 from orderwright.domain.values import Money
@@ -73,7 +66,7 @@ class Process(Struct, frozen=True, kw_only=True):
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
     delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
-    shop: ShopConnection = ShopConnection()
+    shop: shops.ShopConnection = shops.ShopConnection()
     custom_steps: step_state.CustomSteps = step_state.CustomSteps()
 
 
@@ -212,8 +205,8 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             | process_events.StepRestored()
         ):
             return _evolve_step(process, event)
-        case ShopOrderRead() | ShopRefundRecorded() | ParcelReported() | ShopConflictDetected():
-            return replace(process, shop=evolve_shop(process.shop, event))
+        case shops.ShopOrderRead() | shops.ShopRefundRecorded() | shops.ParcelReported() | shops.ShopConflictDetected():
+            return replace(process, shop=shops.evolve(process.shop, event))
         case _:
             return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
 

@@ -19,13 +19,7 @@ from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds
 from orderwright.domain.process.payments.balance import refund_limit
-from orderwright.domain.process.returns.earlier_refunds import (
-    refunded_at_provider,
-    refunded_by_amount,
-    refunded_by_line,
-    refunded_in_shop,
-    unitemized,
-)
+from orderwright.domain.process.returns import earlier_refunds
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
@@ -88,7 +82,8 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     """Return whether there are earlier refunds that would have reduced this compensation."""
     if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
         return False
-    return bool(refunded_by_line(view) & by_line(settled.units) or paid.placed.round_down(unitemized(paid)))
+    refunded_units = earlier_refunds.refunded_by_line(view) & by_line(settled.units)
+    return bool(refunded_units or paid.placed.round_down(earlier_refunds.unitemized(paid)))
 
 
 def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
@@ -112,9 +107,9 @@ def _covered_by_earlier_refunds(
     view: OrderView, paid: OrderView, quantities: Counter[int], choice: EarlierRefunds | None
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
-    units = refunded_by_line(view) & quantities
-    amount = unitemized(paid)  # refunded without naming goods
-    in_shop = refunded_in_shop(paid)  # a change in the shop that suggests a refund of an unknown amount
+    units = earlier_refunds.refunded_by_line(view) & quantities
+    amount = earlier_refunds.unitemized(paid)  # refunded without naming goods
+    in_shop = earlier_refunds.refunded_in_shop(paid)  # a change in the shop that suggests a refund of an unknown amount
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
             f"the order was {in_shop.label} in the shop, but the refunded amount is unknown. If the shop already "
@@ -151,7 +146,7 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
-    amount = unitemized(paid)  # refunded without naming goods
+    amount = earlier_refunds.unitemized(paid)  # refunded without naming goods
     fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
     not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
     # A refund that names no goods certainly covers these only if it covers all the shipped goods that remain.
@@ -190,10 +185,10 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     external = 0  # deducted for refunds at the provider and lost disputes
     own = 0  # deducted for the shop's other refunds that named no goods
     if terms.earlier_refunds is EarlierRefunds.DEDUCT:
-        external = placed.round_down(min(due, refunded_at_provider(paid)))
-        own = placed.round_down(min(due - external, refunded_by_amount(paid)))
+        external = placed.round_down(min(due, earlier_refunds.refunded_at_provider(paid)))
+        own = placed.round_down(min(due - external, earlier_refunds.refunded_by_amount(paid)))
     elif already_paid := refunded_before_restore(paid, units, terms.request_id):
-        external = min(due, already_paid, refunded_at_provider(paid))
+        external = min(due, already_paid, earlier_refunds.refunded_at_provider(paid))
     return ReturnCredited(
         order_id=view.order_id,
         number=settled.number,

@@ -294,7 +294,9 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     _mutant(
         *("M31", "a parcel does not wait for its custom step", "custom_steps", "K43"),
-        Edit("domain/process/scheduling.py", 'not (blocked or blocks(view, "dispatch", number))', "not blocked"),
+        Edit(
+            "domain/process/scheduling.py", 'not (blocked or progress.blocks(view, "dispatch", number))', "not blocked"
+        ),
     ),
     _mutant(
         *("M32", "a pending custom step counts as finished", "custom_steps", "K43"),
