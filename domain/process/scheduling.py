@@ -11,12 +11,11 @@ authorization must be replaced. `payment.remainder()` is authorized money that i
 `progress.blocks(view, point)` says whether a custom step must finish before that built-in step.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
-from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.order.state import outcome_of
 from orderwright.domain.process.core import ordinals
 from orderwright.domain.process.core.jobs import (
@@ -176,9 +175,10 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
             ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
             yield _job(view, Step.CAPTURE, number, ordinal)
         return
-    if refund := _next_refund(view):
-        yield refund
-        return
+    for local_key in unsent_refund_jobs(view):
+        if local_key not in view.process.failed:  # a dead-lettered refund does not delay the other operations
+            yield _job(view, *local_key)
+            return
     is_all_paid = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
     if payment.remainder() > 0 and not payment.void_failed:
@@ -197,14 +197,6 @@ def _has_money_to_return(view: OrderView) -> bool:
     if payment.unused and payment.remainder() == 0:
         return True
     return bool(payment.taken or has_credit(view)) and any(refunds_due(view))
-
-
-def _next_refund(view: OrderView) -> DesiredJob | None:
-    """Return the job for the next unpaid refund share, skipping dead-lettered ones."""
-    for local_key in unsent_refund_jobs(view):
-        if local_key not in view.process.failed:
-            return _job(view, *local_key)
-    return None
 
 
 def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -467,9 +459,11 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         if parcel.handed_over and (parcel.tracking or parcel.buys_label())  # not a download or a pickup
     ]
     emails += [(n, _ready_email(view, parcel)) for n, parcel in parcels if parcel.ready_for_pickup and parcel.picking]
-    placed = view.order.placed
-    if placed is not None and placed.letters:
-        emails += _optional_emails(view, placed.letters)
+    optional_emails = view.placed.letters
+    if "placed" in optional_emails:
+        emails.append((0, Template.PLACED))
+    if "delayed" in optional_emails and view.order.waits() and not view.order.closed:
+        emails.append((0, Template.DELAYED))
     if cancellations := view.order.cancellations:
         emails += [(0, ordinals.email_ordinal(Template.CANCELLED, number)) for number in range(1, cancellations + 1)]
     if refunds := view.payment.refunds:
@@ -479,8 +473,9 @@ def _notification_jobs(view: OrderView) -> Iterator[DesiredJob]:
         emails.append((0, ordinals.email_ordinal(Template.PAYMENT_DECLINED, view.payment.authorizations)))
     if view.returns.by_number:
         emails += _return_emails(view)
-    if view.order.edits:
-        emails += _edit_emails(view)
+    for edit in view.order.edits:
+        if edit.request.notify and edit.status == "applied":
+            emails.append((0, ordinals.email_ordinal(Template.EDITED, edit.request.number)))
     for part, ordinal in _without_shop_emails(view, emails):
         key = (Step.NOTIFY, part, ordinal)
         if key not in view.process.done and key not in view.process.failed:
@@ -501,19 +496,6 @@ def _without_shop_emails(view: OrderView, emails: list[tuple[int, int]]) -> list
         return emails
     unknown_to_shop = {Template.READY_FOR_PICKUP, Template.DELAYED, Template.RETURN, Template.EDITED}
     return [(part, ordinal) for part, ordinal in emails if ordinals.parse_email(ordinal).template in unknown_to_shop]
-
-
-def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:
-    if "placed" in enabled:
-        yield 0, Template.PLACED
-    if "delayed" in enabled and view.order.waits() and not view.order.closed:
-        yield 0, Template.DELAYED
-
-
-def _edit_emails(view: OrderView) -> Iterator[tuple[int, int]]:
-    for edit in view.order.edits:
-        if edit.request.notify and edit.status == "applied":
-            yield 0, ordinals.email_ordinal(Template.EDITED, edit.request.number)
 
 
 def _return_emails(view: OrderView) -> Iterator[tuple[int, int]]:
