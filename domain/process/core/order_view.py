@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import reduce
 from typing import assert_never
 
 from msgspec import Struct, field
@@ -154,7 +155,7 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
         case "payment":
             return replace(view, payment=payments.DECIDER.fold(events, view.payment), versions=versions)  # type: ignore[arg-type]
         case "process":
-            return replace(view, process=_fold_process(view.process, events), versions=versions)
+            return replace(view, process=reduce(evolve_process, events, view.process), versions=versions)  # type: ignore[arg-type]
         case "fulfillment":
             number = fulfillment_number(stream)
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
@@ -168,12 +169,6 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
             return replace(view, returns=returns.DECIDER.fold(events, view.returns), versions=versions)  # type: ignore[arg-type]
         case _:
             raise ValueError(f"{stream} is not a stream of an order")
-
-
-def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Process:
-    for event in events:
-        process = evolve_process(process, event)  # type: ignore[arg-type]
-    return process
 
 
 def evolve_process(process: Process, event: process_events.ProcessEvent) -> Process:  # noqa: PLR0911 - one case per event

@@ -123,9 +123,7 @@ def plan(
             parcels = fewer_parcels
             remaining = rest
     missing = tuple(remaining)
-    if not missing:
-        return Plan(parcels=tuple(parcels), backorders=())
-    if policy is ShippingPolicy.CANCEL_REMAINDER:
+    if not missing or policy is ShippingPolicy.CANCEL_REMAINDER:
         return Plan(parcels=tuple(parcels), backorders=(), missing=missing)
     if policy is ShippingPolicy.COMPLETE:
         return Plan(parcels=(), backorders=_backorders(demand, backorder_at or warehouses[0].id, missing))

@@ -62,8 +62,7 @@ def stock_to_edit(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str]:
 def preview(view: OrderView, edit: orders.EditRequested, context: Context) -> EditPlan:
     """Return the plan without the shop's warehouse rule, which only workers load."""
     policy = replace(context.policy, warehouse_rule=None)
-    without_rule = Context(now=context.now, policy=policy, warehouses=context.warehouses, stock=context.stock)
-    return _plan(view, edit, without_rule)
+    return _plan(view, edit, replace(context, policy=policy))
 
 
 def parcels_to_repack(view: OrderView, edit: orders.EditRequested) -> tuple[int, ...]:

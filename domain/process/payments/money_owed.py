@@ -8,7 +8,6 @@ made directly at the payment provider and failed, and `outside` money, which was
 from collections.abc import Iterator
 
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.payment.state import Share
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
@@ -138,17 +137,18 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
     """Yield the refunds that the gateway has not paid, less what the customer got back in another way."""
     for number, refund in view.payment.refunds.items():
         owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
+        jobs = {parcel: (Step.REFUND, fulfillment_number(parcel), share.ordinal) for parcel, share in owed.items()}
         codes = [
             code_in_words(share.code) or "see its failed step"
             for parcel, share in owed.items()
-            if share.state in {"refused", "bounced"}
-            or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
+            if share.state in {"refused", "bounced"} or jobs[parcel] in view.process.failed
         ]
         if not codes:
             continue
         first, *others = [share.amount for share in owed.values()]
         unpaid = sum(others, first)
-        if any(_awaits_confirmation(view, parcel, share) for parcel, share in owed.items()):
+        awaits_confirmation = any(reason_to_confirm(view, job) for job in jobs.values())
+        if awaits_confirmation:
             yield _unconfirmed_refund(view, number, unpaid)
             continue
         replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
@@ -170,10 +170,6 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             amount=amount,
             debt=number,
         )
-
-
-def _awaits_confirmation(view: OrderView, parcel: str, share: Share) -> bool:
-    return bool(reason_to_confirm(view, (Step.REFUND, fulfillment_number(parcel), share.ordinal)))
 
 
 def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:

@@ -254,9 +254,7 @@ def _holds(
     due = outstanding_value(view)
     total = value_ordered(view)
     unshipped = view.has_unshipped_goods()
-    captured = Money(
-        amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
-    )
+    captured = view.money(view.payment.captured_total() + view.payment.captured_externally(total.currency))
     kept = captured.amount - view.payment.returned_credit(total.currency)  # less the refunds of rejected payments
     # Edits have payments of their own, so compare the other payments with the total before the edits.
     is_overpaid = kept - sum(map(view.payment.captured_on, of_edits)) > value_ordered(view, original=True).amount

@@ -5,7 +5,6 @@ sending a label request, the worker adds values from the settings, such as the w
 """
 
 from collections.abc import Sequence
-from datetime import datetime
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
@@ -36,7 +35,7 @@ def begin_label(view: OrderView, key: JobKey, context: Context) -> StepResult:
         units=parcel.units,
         details=parcel.details,
     )
-    since = _pending_since(view, key) if context.policy.label_keys_expire else None
+    since = parcel.open_since if parcel.open and context.policy.label_keys_expire else None
     return external_call(changes, request, since, context)
 
 
@@ -73,7 +72,7 @@ def begin_hand_over(view: OrderView, key: JobKey, context: Context) -> StepResul
         return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
     request = outside.HandOverParcel(key=idempotency_key(changes, parcel.open_key), tracking=parcel.tracking or "")
-    return external_call(changes, request, _pending_since(view, key), context)
+    return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
 def conclude_hand_over(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -100,7 +99,7 @@ def begin_refund_label(view: OrderView, key: JobKey, context: Context) -> StepRe
     parcel = view.fulfillments[key.part]
     unused_label = parcel.spare or parcel.tracking or ""
     request = outside.RefundLabel(key=idempotency_key(changes, parcel.open_key), tracking=unused_label)
-    return external_call(changes, request, _pending_since(view, key), context)
+    return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
 def conclude_refund_label(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:
@@ -182,12 +181,6 @@ def shipped_parcel_details(view: OrderView) -> tuple[ParcelDetails, ...]:
             )
             shipped.append(details)
     return tuple(shipped)
-
-
-def _pending_since(view: OrderView, key: JobKey) -> datetime | None:
-    """Return when the parcel's pending call was started, if it has one."""
-    parcel = view.fulfillments[key.part]
-    return parcel.open_since if parcel.open else None
 
 
 def _inherited_details(view: OrderView) -> tuple[ParcelDetails, ...]:
