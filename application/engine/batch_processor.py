@@ -33,7 +33,6 @@ from orderwright.application.ports.store import (
     AppendResult,
     EventStore,
     LeaseOwner,
-    RecordedEvent,
     StockStore,
     StockTransaction,
     Transaction,
@@ -161,7 +160,8 @@ class BatchProcessor:
             return
         reach("before_load")
         for order_id, events in read_histories(self.store, order_ids).items():
-            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events), self.policy, _traceparent_of(events))
+            traceparent = next((item.meta.traceparent for item in events if category_of(item.stream) == "order"), "")
+            self.orders[order_id] = LoadedOrder.of(view_of(order_id, events), self.policy, traceparent)
 
     def _dates_for_delay_emails(self, inputs: Mapping[str, Inputs]) -> dict[str, date | None]:
         jobs = [
@@ -308,10 +308,3 @@ def _precedes_allocation(view: OrderView, job: JobKey) -> bool:
     if job.step is Step.CUSTOM:
         return not job.part and not view.order.plans and view.payment.authorized is not None
     return job.step is Step.AUTHORIZE and not blocks(view, "allocate")
-
-
-def _traceparent_of(events: Iterable[RecordedEvent]) -> str:
-    for recorded in events:
-        if category_of(recorded.stream) == "order":
-            return recorded.meta.traceparent
-    return ""

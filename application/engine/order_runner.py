@@ -174,7 +174,6 @@ def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, options:
 class _OrderRunner:
     def __init__(self, order: LoadedOrder, context: Context, options: RunnerOptions) -> None:
         self._initial = order
-        self._initial_jobs = order.desired_jobs
         self._view = order.view
         self._traceparent = order.traceparent
         self._loaded: LoadedOrder | None = order
@@ -225,7 +224,7 @@ class _OrderRunner:
             required = self._current().desired_jobs
             claimable = [
                 key
-                for key in sorted(required.keys() - self._initial_jobs)
+                for key in sorted(required.keys() - self._initial.desired_jobs)
                 if required[key].due is None and self._can_claim(required[key])
             ]
             if not claimable:
@@ -255,7 +254,7 @@ class _OrderRunner:
         self._fail_jobs_without_progress(touched, required)
         settled = [self._disposition(job, required) for job in touched.values()]
         waiting = [*self._current().expedited(self._initial), *self._waiting_for_freed_stock()]
-        before = self._initial_jobs
+        before = self._initial.desired_jobs
         deferred = {job.key for job in self._deferred}
         carried = {key for key in self._carried if key in required and (key in self._calls or key in deferred)}
         new_jobs = sorted(desired for key, desired in required.items() if key not in before and key not in touched)
@@ -273,6 +272,8 @@ class _OrderRunner:
             due_now=waiting,
             label_files={key: file for label in labels for key, file in label.files.items()},
         )
+        wake_ups = [(job.key.step, job.key.order_id) for job in new_jobs if job.key not in carried and job.due is None]
+        wake_ups += [(Step.ALLOCATE, order_id) for order_id in waiting]
         return AdvanceResult(
             append_request=unit,
             order=self._current(),
@@ -280,14 +281,7 @@ class _OrderRunner:
             calls=tuple(call for key, call in self._calls.items() if key in required and key in owned),
             deferred=tuple(job for job in self._deferred if job.key in carried),
             finished=tuple(job.key for job in settled if job.state != "running"),
-            wake_ups=(
-                *(
-                    (desired.key.step, desired.key.order_id)
-                    for desired in new_jobs
-                    if desired.key not in carried and desired.due is None
-                ),
-                *((Step.ALLOCATE, order_id) for order_id in waiting),
-            ),
+            wake_ups=tuple(wake_ups),
         )
 
     def _requeue_skipped_jobs(self, required: Mapping[JobKey, DesiredJob]) -> None:
@@ -385,10 +379,6 @@ class _OrderRunner:
     def _give_up(self, job: Job, decision: GiveUp) -> None:
         if decision.unknown:
             self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
-        self._apply(self._step_failed(job, decision))
-        self._failures[job.key] = decision
-
-    def _step_failed(self, job: Job, decision: GiveUp) -> StepResult:
         key = job.key
         failed = StepFailed(
             step=key.step,
@@ -399,7 +389,8 @@ class _OrderRunner:
             at=self._context.now,
             unknown=decision.unknown or steps.may_have_taken_effect(self._view, job),
         )
-        return StepResult(changes=((processes.process_stream(key.order_id), (failed,)),))
+        self._apply(StepResult(changes=((processes.process_stream(key.order_id), (failed,)),)))
+        self._failures[key] = decision
 
     def _disposition(self, job: Job, required: Collection[JobKey]) -> JobDisposition:
         key, epoch = job.key, job.epoch

@@ -141,12 +141,10 @@ class RetryDecider:
         self, error: errors.BreakerOpen | errors.InsufficientFunds | errors.RateLimited | errors.StepPaused, job: Job
     ) -> Retry:
         """Delay the job without counting an attempt: nothing was executed, and the cause is not specific to it."""
-        if isinstance(error, errors.BreakerOpen):
-            wait, parked_on = timedelta(0), error.dependency
-        elif isinstance(error, errors.StepPaused):
-            wait, parked_on = timedelta(0), ""
-        else:
-            wait, parked_on = self.retries.of(job.key.step).wait(1, self.random, error.retry_after_s), ""
+        wait = timedelta(0)
+        if isinstance(error, (errors.InsufficientFunds, errors.RateLimited)):
+            wait = self.retries.of(job.key.step).wait(1, self.random, error.retry_after_s)
+        parked_on = error.dependency if isinstance(error, errors.BreakerOpen) else ""
         return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error), parked_on=parked_on)
 
     def _retry(self, error: Exception, job: Job, *, counts: bool) -> Retry:

@@ -86,7 +86,8 @@ def _clean_error(error: Exception, texts: list[str]) -> Exception:
         return error
     texts.append(quoted)
     if isinstance(error, errors.OrderwrightError):
-        kind = type(error) if _is_own(error) else next(filter(_is_public_class, type(error).__mro__))
+        public_classes = (base for base in type(error).__mro__ if base.__module__ == errors.__name__)
+        kind = type(error) if _is_own(error) else next(public_classes)
         clean: Exception = Exception.__new__(kind, own)
         vars(clean).update(vars(error), reason=own)
         return clean.with_traceback(error.__traceback__)
@@ -99,7 +100,3 @@ def _is_own(error: Exception) -> bool:
     """Return whether Orderwright's code raised the error on purpose. A custom adapter raises the same classes."""
     modules = [frame.f_globals.get("__name__", "") for frame, _ in walk_tb(error.__traceback__)]
     return isinstance(error, errors.OrderwrightError) and bool(modules) and modules[-1].startswith("orderwright.")
-
-
-def _is_public_class(kind: type[Exception]) -> bool:
-    return kind.__module__ == errors.__name__
