@@ -29,7 +29,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.personal import Note
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.streams import dead_letter_stream, is_stock_stream
 

@@ -22,7 +22,7 @@ from orderwright.domain.outside import CallCustomStep
 from orderwright.domain.process import OrderView, StepRetried, steps
 from orderwright.domain.process.core.jobs import Job, JobKey
 from orderwright.domain.process.steps import Context
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.values import Money
 
 

@@ -10,8 +10,7 @@ from orderwright.domain.process import steps
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.custom_steps.progress import task_of
-from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution, describe_job
 from orderwright.domain.process.steps.manual_resolution import is_authorization, is_rejected_refund
 from orderwright.domain.values import format_money
 

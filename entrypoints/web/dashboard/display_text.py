@@ -12,7 +12,7 @@ from orderwright.domain.order.events import CancelReason
 from orderwright.domain.outside_text import PLACEHOLDER
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.core.ordinals import Template, parse_email
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.values import NO_ADDRESS
 
 __all__ = [

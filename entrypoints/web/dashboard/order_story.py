@@ -31,7 +31,7 @@ from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarde
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.streams import parse_stream
 from orderwright.domain.values import Money
 from orderwright.entrypoints.web.dashboard import formatting

@@ -14,7 +14,7 @@ from orderwright.domain.payment.surcharge import edit_of
 from orderwright.domain.process import CommentAdded, OrderView
 from orderwright.domain.process.core.events import StepEvent, StepFailed, StepSucceeded
 from orderwright.domain.process.core.jobs import JobKey, Step
-from orderwright.domain.process.steps.job_descriptions import describe_job
+from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.returns import ReturnLabelCallNotDone, ReturnLabelCallStarted
 from orderwright.domain.values import format_money
 from orderwright.entrypoints.web.dashboard.display_text import email_description, sentence, status
