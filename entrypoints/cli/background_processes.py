@@ -47,6 +47,7 @@ Partitions = Annotated[
     ),
 ]
 WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]
+PROCESS_OPTIONS = {"with_parent": WithParent}
 
 
 class BackgroundProcess(Protocol):
@@ -57,16 +58,11 @@ class BackgroundProcess(Protocol):
 
 
 def serve(
-    cli: Cli,
-    name: str,
-    create_process: Callable[["Runtime", "HeartbeatPort"], BackgroundProcess],
-    *,
-    with_parent: bool,
-    child: int = 0,
+    cli: Cli, name: str, create_process: Callable[["Runtime", "HeartbeatPort"], BackgroundProcess], *, child: int = 0
 ) -> int:
     """Run a background process until it stops, and return the exit code. A numbered `child` serves no metrics."""
     with stopping() as stopper:
-        if with_parent:
+        if cli.with_parent:
             stop_with_parent()
         with cli.runtime() as runtime:
             runtime.gateway.refuse_harmful_simulation()
@@ -80,7 +76,7 @@ def serve(
     return FAILED if finished is False else 0
 
 
-@command(app, "worker", settings=WORKER_OPTIONS)
+@command(app, "worker", options=PROCESS_OPTIONS, settings=WORKER_OPTIONS)
 def worker(
     cli: Cli,
     steps: Annotated[
@@ -90,8 +86,6 @@ def worker(
     name: Annotated[
         str | None, typer.Option(help="name that identifies this worker in logs and in the job queue")
     ] = None,
-    *,
-    with_parent: WithParent = False,
 ) -> int:
     """Process orders: claim due jobs, call external services and store the resulting events."""
     selected_steps = _parse_steps(",".join(steps or ()))
@@ -101,20 +95,19 @@ def worker(
         cli,
         "worker",
         lambda runtime, heartbeat: processes.step_worker(runtime, selected_steps, name=name, heartbeat=heartbeat),
-        with_parent=with_parent,
     )
 
 
-@command(app, "relay")
-def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
+@command(app, "relay", options=PROCESS_OPTIONS)
+def relay(cli: Cli, partitions: Partitions = None) -> int:
     """Notify the workers when retries and timers are due, and notify them again of jobs that no worker has claimed."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(cli, "relay", partial(processes.relay, partitions=partitions), with_parent=with_parent)
+    return serve(cli, "relay", partial(processes.relay, partitions=partitions))
 
 
-@command(app, "projector")
-def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = False) -> int:
+@command(app, "projector", options=PROCESS_OPTIONS)
+def projector(cli: Cli, partitions: Partitions = None) -> int:
     """Keep the read models (the tables that queries use) up to date with new events.
 
     PostgreSQL notifies projectors and relays of new events. Behind a pooler without `direct_url`, they poll four times
@@ -122,26 +115,26 @@ def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParen
     """
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(cli, "projector", partial(processes.projector, partitions=partitions), with_parent=with_parent)
+    return serve(cli, "projector", partial(processes.projector, partitions=partitions))
 
 
-@command(app, "intake")
-def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
+@command(app, "intake", options=PROCESS_OPTIONS)
+def intake(cli: Cli) -> int:
     """Accept orders from the broker queue `ow_orders` and, if outbox_url is set, from your application's outbox."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(cli, "intake", processes.intake_process, with_parent=with_parent)
+    return serve(cli, "intake", processes.intake_process)
 
 
-@command(app, "dlq-consumer")
-def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
+@command(app, "dlq-consumer", options=PROCESS_OPTIONS)
+def dlq_consumer(cli: Cli) -> int:
     """Move failed messages from the broker's dead-letter queue to the database."""
     from orderwright.entrypoints.bootstrap import processes
 
-    return serve(cli, "keeper", processes.dead_letter_consumer, with_parent=with_parent)
+    return serve(cli, "keeper", processes.dead_letter_consumer)
 
 
-@command(app, "alerts", settings=GATEWAY_OPTIONS)
+@command(app, "alerts", options=PROCESS_OPTIONS, settings=GATEWAY_OPTIONS)
 def alerts(
     cli: Cli,
     *,
@@ -151,7 +144,6 @@ def alerts(
             "--once", help="run the alert checks once, print the daily summary, and exit without sending email"
         ),
     ] = False,
-    with_parent: WithParent = False,
 ) -> int:
     """Send alerts and a daily summary to the email address in the alert_mail setting.
 
@@ -168,7 +160,7 @@ def alerts(
     from orderwright.workers.alerts.email_rendering import render_daily_summary
 
     if not once:
-        return serve(cli, "watch", alert_worker, with_parent=with_parent)
+        return serve(cli, "watch", alert_worker)
     with cli.runtime() as runtime:
         summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())
     typer.echo(summary)

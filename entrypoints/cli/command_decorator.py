@@ -95,6 +95,7 @@ class Cli:
     has_result: bool = False
     key: str = ""
     dry_run: bool = False
+    with_parent: bool = False
 
     @cached_property
     def loaded(self) -> "tuple[Settings, dict[str, str]]":
@@ -218,7 +219,7 @@ def _with_shared_options(
     function: CommandFunction, options: Mapping[str, Any], output: Mapping[str, Any], settings: Mapping[str, Any]
 ) -> Callable[..., None]:
     declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
-    defaults: dict[str, Any] = {"output": "table", "json": False, "key": "", "dry_run": False}
+    defaults: dict[str, Any] = {"output": "table", "json": False, "key": "", "dry_run": False, "with_parent": False}
 
     @functools.wraps(function)
     def run(**values: Any) -> None:  # noqa: ANN401 - whatever typer parsed

@@ -11,7 +11,7 @@ import typer
 
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.background_processes import WithParent, serve
+from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.process_tuning import tune_gc
@@ -26,12 +26,11 @@ EVENT_HELP = "event type to send to the endpoint, such as parcel.shipped or the 
 SECRET_NOTICE = "Store the signing secret now. It is not shown again."  # noqa: S105 - a message
 
 
-@command(root, "webhook-sender")
+@command(root, "webhook-sender", options=PROCESS_OPTIONS)
 def webhook_sender(
     cli: Cli,
     *,
     until_idle: Annotated[bool, typer.Option("--until-idle", help="send the webhooks that are due, then exit")] = False,
-    with_parent: WithParent = False,
 ) -> int:
     """Send outgoing webhooks to the endpoints created with `webhooks add`."""
     if until_idle:
@@ -39,12 +38,7 @@ def webhook_sender(
             runtime.outgoing_webhooks.sender().run_until_idle()
         return 0
     tune_gc()
-    return serve(
-        cli,
-        "webhook-sender",
-        lambda runtime, heartbeat: runtime.outgoing_webhooks.sender(heartbeat),
-        with_parent=with_parent,
-    )
+    return serve(cli, "webhook-sender", lambda runtime, heartbeat: runtime.outgoing_webhooks.sender(heartbeat))
 
 
 @command(app, "add", data=True)

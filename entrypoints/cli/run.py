@@ -10,7 +10,7 @@ import typer
 
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, WithParent, exit_on_thread_error
+from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, WORKER_OPTIONS, exit_on_thread_error
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, OK, error_message, exit_code, is_privilege_error
 from orderwright.entrypoints.cli.signals import stop_with_parent, stopping
@@ -27,8 +27,8 @@ CUSTOMER_PORT = 8083
 OPEN_FILES = 65_536  # the worker alone would raise the limit only for its own calls
 
 
-@command(app, "run", settings=WORKER_OPTIONS)
-def run(  # noqa: PLR0913 - one parameter per option
+@command(app, "run", options=PROCESS_OPTIONS, settings=WORKER_OPTIONS)
+def run(
     cli: Cli,
     *,
     host: Host = "127.0.0.1",
@@ -45,7 +45,6 @@ def run(  # noqa: PLR0913 - one parameter per option
     without: Annotated[
         list[str] | None, typer.Option(hidden=True, help="for `dev` and `demo`: omit web, shop-sync or alerts")
     ] = None,
-    with_parent: WithParent = False,
 ) -> int:
     """Run a whole installation in one process.
 
@@ -62,7 +61,7 @@ def run(  # noqa: PLR0913 - one parameter per option
     from orderwright.entrypoints.cli.role_group import RoleGroup
 
     with stopping() as stopper, cli.runtime() as runtime:
-        if with_parent:
+        if cli.with_parent:
             stop_with_parent()
         runtime.gateway.refuse_harmful_simulation()
         runtime.gateway.require_settings()
@@ -74,7 +73,7 @@ def run(  # noqa: PLR0913 - one parameter per option
                 from orderwright.entrypoints.web.server import Address
 
                 address = Address(host=host, port=port, port_file=port_file)
-                _add_web_servers(cli, roles, runtime, address, customer_port=customer_port, in_dev=with_parent)
+                _add_web_servers(cli, roles, runtime, address, customer_port=customer_port)
             stopper.on_stop(roles.stop)
             finished = roles.run()
         code = _report_outcome(cli, roles, finished=finished)
@@ -116,7 +115,7 @@ def _add_background_roles(roles: "RoleGroup", runtime: "Runtime", *, omitted: Co
 
 
 def _add_web_servers(
-    cli: Cli, roles: "RoleGroup", runtime: "Runtime", address: "Address", *, customer_port: int, in_dev: bool
+    cli: Cli, roles: "RoleGroup", runtime: "Runtime", address: "Address", *, customer_port: int
 ) -> None:
     """Add the main server, whose /healthz covers all roles, and the customer's page if it is configured.
 
@@ -128,12 +127,12 @@ def _add_web_servers(
     names = ["dashboard", "api", "webhooks"] if signed_endpoints(runtime) else ["dashboard", "api"]
     build_main = partial(build_web_process, runtime.with_own_pools(), names, address, are_roles_ready=roles.is_ready)
     main = roles.add("web", lambda heartbeat: build_main(heartbeat=heartbeat))
-    print_addresses(cli, main, names, host=address.host, in_dev=in_dev)
+    print_addresses(cli, main, names, host=address.host)
     if runtime.settings.customer_url:
         page_address = replace(address, port=customer_port, port_file=None)
         build_page = partial(build_web_process, runtime.with_own_pools(), ["customer"], page_address)
         page = roles.add("customer-page", lambda heartbeat: build_page(heartbeat=heartbeat))
-        print_addresses(cli, page, ["customer"], host=address.host, in_dev=in_dev)
+        print_addresses(cli, page, ["customer"], host=address.host)
 
 
 def _report_outcome(cli: Cli, roles: "RoleGroup", *, finished: bool) -> int:

@@ -12,7 +12,7 @@ from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_time_option
-from orderwright.entrypoints.cli.background_processes import WithParent, serve
+from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.write_commands import DryRun
@@ -34,12 +34,12 @@ _TOTALS = {
 }
 
 
-@command(root, "shop-sync")
-def shop_sync(cli: Cli, *, with_parent: WithParent = False) -> int:
+@command(root, "shop-sync", options=PROCESS_OPTIONS)
+def shop_sync(cli: Cli) -> int:
     """Synchronize all connected shops continuously."""
     from orderwright.entrypoints.bootstrap import shops
 
-    return serve(cli, "shop-sync", shops.process, with_parent=with_parent)
+    return serve(cli, "shop-sync", shops.process)
 
 
 @command(app, "check", data=True)

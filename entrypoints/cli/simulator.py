@@ -9,7 +9,7 @@ import typer
 from orderwright.application.diagnostics.heartbeat_probes import Heartbeat, NullHeartbeat
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.background_processes import WithParent
+from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.signals import stop_with_parent
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap.simulator import Behavior
 
 
-@command(app, "simulator")
+@command(app, "simulator", options=PROCESS_OPTIONS)
 def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     cli: Cli,
     ledger: Annotated[
@@ -46,7 +46,6 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     exposed: Annotated[
         bool, typer.Option("--exposed", help="allow unauthenticated access from other machines")
     ] = False,
-    with_parent: WithParent = False,
 ) -> None:
     """Serve fake payment, carrier, warehouse, email and risk services over HTTP. They record every operation.
 
@@ -72,7 +71,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     configuration = _parse_behavior(cli, behaviour, latency_ms)
     directory = cli.settings.runtime_dir
     heartbeat = NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)
-    if with_parent:
+    if cli.with_parent:
         stop_with_parent()
     try:
         serve(

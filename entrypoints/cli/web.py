@@ -12,7 +12,7 @@ import typer
 from orderwright.application.loopback import is_loopback
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import app, canonical_name
-from orderwright.entrypoints.cli.background_processes import WORKER_OPTIONS, BackgroundProcess, WithParent, serve
+from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, WORKER_OPTIONS, BackgroundProcess, serve
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.process_tuning import tune_gc
@@ -36,7 +36,7 @@ Host = Annotated[
 PortFile = Annotated[Path | None, typer.Option(help="file to which the server writes its port number after it starts")]
 
 
-@command(app, "web", settings={"grace_s": WORKER_OPTIONS["grace_s"]})
+@command(app, "web", options=PROCESS_OPTIONS, settings={"grace_s": WORKER_OPTIONS["grace_s"]})
 def web(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     components: Annotated[
@@ -54,7 +54,6 @@ def web(  # noqa: PLR0913 - one parameter per option
         int, typer.Option(min=1, max=64, help="number of server processes that share the port; each can use one core")
     ] = 1,
     child: Annotated[tuple[int, int] | None, typer.Option(hidden=True, help="its number and the socket")] = None,
-    with_parent: WithParent = False,
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks, metrics or the customer's page."""
     require_web_extra()
@@ -81,15 +80,15 @@ def web(  # noqa: PLR0913 - one parameter per option
             tune_gc()  # for large batches of orders
         if child:
             return process
-        print_addresses(cli, process, names, host=host, in_dev=with_parent)
+        print_addresses(cli, process, names, host=host)
         if workers == 1:
             return process
         return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
 
-    return serve(cli, "web", create_process, with_parent=with_parent, child=child[0] if child else 0)
+    return serve(cli, "web", create_process, child=child[0] if child else 0)
 
 
-def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: str, in_dev: bool) -> None:
+def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: str) -> None:
     """Print where the named applications are served, and warn if other machines can reach them without TLS."""
     if "customer" in names:
         cli.echo(f"customer's page: port {process.port}; links start with {cli.settings.customer_url}")
@@ -101,6 +100,7 @@ def print_addresses(cli: Cli, process: "WebProcess", names: list[str], *, host: 
         if not is_loopback(host):
             cli.echo(EXPOSURE_WARNING)
     if has_api:
+        in_dev = cli.with_parent
         hint = "" if in_dev else "; create a token with `orderwright tokens create NAME --scope read`"
         cli.echo(f"HTTP API: /api/v1 on port {process.port}{hint}")
         if not is_loopback(host):
