@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.stock_and_cancellation_csv import parse_units
-from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import DryRun
 
 if TYPE_CHECKING:
@@ -138,7 +137,5 @@ def _find(parts: "list[BundleComponent]", flag: str, text: str) -> tuple[int, st
 
 
 def _number(number: str, flag: str, text: str) -> int:
-    try:
+    with usage_errors(f"{flag} {text}: "):
         return parse_units(number, "the number")
-    except CommandRefused as error:
-        raise Usage(f"{flag} {text}: {error.reason}") from None

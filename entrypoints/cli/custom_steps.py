@@ -75,8 +75,7 @@ def skip(
     """Let an order continue without a custom step, or without the step's failing undo."""
     from orderwright.application.custom_steps.commands import SkipStep
 
-    request = SkipStep(checked_id(order_id), name=name, parcel=parcel, note=parse_note(reason, "--reason"))
-    return execute(cli, request)
+    return execute(cli, SkipStep(checked_id(order_id), name=name, parcel=parcel, note=parse_note(reason, "--reason")))
 
 
 @command(app, "retry", options=WRITE_OPTIONS)

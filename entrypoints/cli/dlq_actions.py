@@ -39,7 +39,6 @@ from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
     from orderwright.application.dead_letters.decisions import Operator
-    from orderwright.application.ports.dead_letters import DeadLetterState
 
 PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]
 MAX_SHOWN = 20
@@ -110,9 +109,7 @@ def discard(cli: Cli, options: BulkOptions) -> int:
 @command(app, "restore", data=True)
 def restore(cli: Cli, options: BulkOptions) -> int:
     """Reopen discarded dead letters."""
-    from orderwright.application.ports.dead_letters import DeadLetterState
-
-    return _apply_action(cli, "restore", options, DeadLetterState.DISCARDED)
+    return _apply_action(cli, "restore", options)
 
 
 @command(app, "resolve")
@@ -204,12 +201,12 @@ def parse_rate(rate: str | None) -> float | None:
     return value
 
 
-def _apply_action(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None" = None) -> int:
+def _apply_action(cli: Cli, verb: str, options: BulkOptions) -> int:
     """Apply or preview an action on the selected dead letters, and return the exit code."""
     from orderwright.application.dead_letters import Redrive
 
     if options.dry_run:
-        return _preview(cli, verb, options, state)
+        return _preview(cli, verb, options)
     operator = current_operator(cli, options.reason)
     if not options.all_matching:
         if options.limit or options.rate:
@@ -217,7 +214,7 @@ def _apply_action(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterS
         ids = options.ids()
         with cli.runtime() as runtime:
             return _report_outcomes(cli, _action(runtime.dead_letter_manager(), verb)(ids, operator))
-    criteria = build_filter(cli, options.selection, state)
+    criteria = build_filter(cli, options.selection, discarded=verb == "restore")
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         total = manager.count(criteria)
@@ -301,14 +298,14 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress")
     return OK
 
 
-def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None") -> int:
+def _preview(cli: Cli, verb: str, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         if not options.all_matching:
             records = manager.dead_letters.get(options.ids())
             total = len(records)
         else:
-            criteria = build_filter(cli, options.selection, state)
+            criteria = build_filter(cli, options.selection, discarded=verb == "restore")
             total = min(manager.count(criteria), options.limit or 2**62)
             records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
     cli.rows(

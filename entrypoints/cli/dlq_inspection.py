@@ -21,7 +21,7 @@ from orderwright.entrypoints.cli.output import to_json
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
+    from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 
 app = group(
     "dlq",
@@ -147,15 +147,14 @@ def export(
     cli.echo(counted(count, "dead letter"))
 
 
-def build_filter(cli: Cli, terms: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":
-    """Parse filter terms. Unless they specify a state, match `state` (by default, open)."""
+def build_filter(cli: Cli, terms: list[str] | None, *, discarded: bool = False) -> "Filter":
+    """Parse filter terms. Unless they specify a state, match the open dead letters, or the discarded ones."""
     from orderwright.application.dead_letters.filters import BadFilter, parse_filter
     from orderwright.application.ports.dead_letters import DeadLetterState
 
+    state = DeadLetterState.DISCARDED if discarded else DeadLetterState.OPEN
     try:
-        return parse_filter(
-            " ".join(terms or []), now=datetime.now(UTC), state=state or DeadLetterState.OPEN, zone=cli.settings.zone
-        )
+        return parse_filter(" ".join(terms or []), now=datetime.now(UTC), state=state, zone=cli.settings.zone)
     except BadFilter as error:
         raise Usage(str(error)) from None
 

@@ -106,7 +106,7 @@ def grants(  # noqa: PLR0913 - one parameter per option
         str | None, typer.Option(help="database role for the message queues in PostgreSQL (pgmq:// broker)")
     ] = None,
     sql_only: Annotated[bool, typer.Option("--sql", help="print the SQL statements instead of executing them")] = False,
-) -> int:
+) -> None:
     """Grant existing database roles the minimum privileges they need, and revoke all others.
 
     Run this as the database owner after each `migrate up`.
@@ -119,7 +119,7 @@ def grants(  # noqa: PLR0913 - one parameter per option
         migrations = runtime.maintenance.migrations()
         if sql_only:
             print(migrations.grants_script(names), end="")
-            return 0
+            return
         remaining = migrations.grant(names)
     cli.echo(f"privileges granted to {', '.join(names.values())}")
     for statement in remaining:
@@ -127,7 +127,6 @@ def grants(  # noqa: PLR0913 - one parameter per option
             "your database role has insufficient privileges for this statement; ask a database administrator to "
             f"run: {statement}"
         )
-    return 0
 
 
 @command(app, "revoke")

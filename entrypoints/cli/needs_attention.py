@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.domain.event_summary_formatting import format_time
-from orderwright.domain.process.core.attention_item import Condition
+from orderwright.domain.process.core.attention_item import Condition, Item, Kind
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
 from orderwright.entrypoints.cli.command_decorator import Cli, command
@@ -19,7 +19,6 @@ from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute
 
 if TYPE_CHECKING:
     from orderwright.application.attention.queries import AttentionItem
-    from orderwright.domain.process.core.attention_item import Item
 
 app = group("attention", "List and resolve order problems that need an operator.")
 
@@ -44,7 +43,6 @@ def list_items(
 ) -> None:
     """List all problems that need an operator, newest first, each with the recommended action."""
     from orderwright.application.attention.queries import MAX_LAG_S
-    from orderwright.domain.process.core.attention_item import Kind
 
     if kind is not None and kind not in list(Kind):
         raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")
@@ -70,8 +68,7 @@ def dismiss(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> in
     """Remove a problem from `attention list` without changing the order. For dead letters, use `dlq discard`."""
     from orderwright.application.attention.commands import DismissItem
 
-    request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
-    return execute(cli, request)
+    return execute(cli, DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason")))
 
 
 @command(app, "settle", options=WRITE_OPTIONS)
@@ -79,8 +76,7 @@ def settle(cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason) -> int
     """Record that you paid the money owed to a customer outside Orderwright. This command moves no money."""
     from orderwright.application.attention.commands import SettleMoneyOwed
 
-    request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
-    return execute(cli, request)
+    return execute(cli, SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason")))
 
 
 def item_row(item: "Item | AttentionItem") -> dict[str, Any]:

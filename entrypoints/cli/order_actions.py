@@ -5,7 +5,6 @@ import shlex
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from enum import StrEnum
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
 
@@ -48,14 +47,6 @@ _SWAP = re.compile(
     r"(?P<line>[0-9]{1,9})(?:x(?P<quantity>[0-9]{1,9}))?:(?:(?P<sku>.+):(?P<amount>[^:]*)|(?P<plain_sku>[^:]+))"
 )
 _ADD = re.compile(r"(?P<sku>.+):(?P<quantity>[0-9]{1,9}):(?P<amount>[^:]+)")
-
-
-class CollectChoice(StrEnum):
-    """The values of `collect --how`."""
-
-    AGAIN = "again"
-    ELSEWHERE = "elsewhere"
-    WRITTEN_OFF = "written-off"
 
 
 @command(app, "cancel", options=WRITE_OPTIONS)
@@ -145,8 +136,7 @@ def release(
     """Release the hold with --name, or else all unnamed holds, but only the oldest that the hold rule placed."""
     from orderwright.application.orders.commands import ReleaseOrder
 
-    request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name)
-    return execute(cli, request)
+    return execute(cli, ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note), name=name))
 
 
 @command(app, "change", options=WRITE_OPTIONS)
@@ -193,18 +183,18 @@ def collect(
     *,
     order_id: OrderId,
     how: Annotated[
-        CollectChoice,
+        Literal["again", "elsewhere", "written-off"],
         typer.Option(
             help="how to resolve the unpaid amount: retry the charge, record that the customer paid another way, or "
             "write off the amount"
         ),
-    ] = CollectChoice.AGAIN,
+    ] = "again",
     note: Note = "",
 ) -> int:
     """Collect or write off the payment for parcels that shipped unpaid, so that the order can close."""
     from orderwright.application.payments.commands import Collection, CollectPayment
 
-    request = CollectPayment(checked_id(order_id), how=Collection[how.name], note=parse_note(note))
+    request = CollectPayment(checked_id(order_id), how=Collection(how.replace("-", "_")), note=parse_note(note))
     return execute(cli, request)
 
 

@@ -37,12 +37,6 @@ MappingFile = Annotated[
 Encoding = Annotated[
     str | None, typer.Option(help="character encoding of the order file, such as cp1252; not needed for Unicode files")
 ]
-IdPrefix = Annotated[
-    str,
-    typer.Option(
-        help="prefix to add to each imported order ID; use the same prefix for every import from the same shop"
-    ),
-]
 SkuFromName = Annotated[
     bool,
     typer.Option(
@@ -67,7 +61,12 @@ class OrderFileOptions:
     encoding: Encoding = None
     shop: FromShop = None
     mapping: MappingFile = None
-    id_prefix: IdPrefix = ""
+    id_prefix: Annotated[
+        str,
+        typer.Option(
+            help="prefix to add to each imported order ID; use the same prefix for every import from the same shop"
+        ),
+    ] = ""
     sku_from_name: SkuFromName = False
     include_unpaid: IncludeUnpaid = False
 

@@ -8,7 +8,6 @@ import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime, tzinfo
 from decimal import Decimal
 from itertools import islice
@@ -97,8 +96,6 @@ def relative_time(at: datetime, now: datetime | None = None) -> str:
 
 
 def _json_default(value: object) -> object:
-    if is_dataclass(value) and not isinstance(value, type):
-        return asdict(value)
     if isinstance(value, Struct):
         return structs.asdict(value)
     return sorted(map(str, value)) if isinstance(value, (set, frozenset)) else str(value)

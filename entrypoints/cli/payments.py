@@ -64,8 +64,7 @@ def withdraw(
     """Cancel the part of a refund that the payment gateway has not paid to the customer."""
     from orderwright.application.payments.commands import WithdrawRefund
 
-    request = WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request)
+    return execute(cli, WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note)))
 
 
 @command(app, "refund-failed", options=WRITE_OPTIONS)
@@ -82,8 +81,7 @@ def refund_failed(
     """
     from orderwright.application.payments.commands import RecordRefundBounced
 
-    request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
-    return execute(cli, request)
+    return execute(cli, RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code")))
 
 
 @command(app, "sync", options=WRITE_OPTIONS)

@@ -296,6 +296,5 @@ def _read_stock_count(cli: Cli, path: Path) -> Mapping[str, int]:
 def _compare_stock(
     runtime: "Runtime", counted: Mapping[str, int] | None, since: datetime | None
 ) -> Iterator["Difference"]:
-
     with progress("reading events") as show:
         yield from runtime.queries.reconciliation.stock(counted, since, show)

@@ -109,8 +109,7 @@ def approve(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> 
     """Approve a requested return."""
     from orderwright.application.returns.commands import ApproveReturn
 
-    request = ApproveReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request)
+    return execute(cli, ApproveReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
 
 @command(app, "reject", options=WRITE_OPTIONS)
@@ -118,8 +117,7 @@ def reject(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> i
     """Reject a requested return."""
     from orderwright.application.returns.commands import RejectReturn
 
-    request = RejectReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request)
+    return execute(cli, RejectReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
 
 @command(app, "cancel", options=WRITE_OPTIONS)
@@ -127,8 +125,7 @@ def cancel(cli: Cli, *, order_id: OrderId, number: Number, note: Note = "") -> i
     """Cancel a return for which no goods have arrived."""
     from orderwright.application.returns.commands import CancelReturn
 
-    request = CancelReturn(checked_id(order_id), number=number, note=parse_note(note))
-    return execute(cli, request)
+    return execute(cli, CancelReturn(checked_id(order_id), number=number, note=parse_note(note)))
 
 
 @command(app, "buy-label", options=WRITE_OPTIONS)

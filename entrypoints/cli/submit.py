@@ -195,18 +195,15 @@ def _process_pool(
     return nullcontext()
 
 
-@contextmanager
-def _open_source(name: str) -> "Iterator[FileIO]":
+def _open_source(name: str) -> FileIO:
     from orderwright.application.intake.submit_file import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
         raise Usage("standard input is closed; specify a file to read the orders from")
     try:
-        source = open_source(name)
+        return open_source(name)
     except UnreadableSourceError as error:
         raise Usage(str(error)) from None
-    with source:
-        yield source
 
 
 @contextmanager

@@ -156,7 +156,6 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
     *,
     operation: str,
     summary: str,
-    duplicate: str = "",
     label: Callable[[R], str] = lambda row: row.location,
     rejected: str = "rejected",
 ) -> int:
@@ -177,7 +176,7 @@ def execute_rows(  # noqa: PLR0913 - the extra arguments are optional
                 unchanged += not (result.applied or failed)
                 has_consequences = result.effect.other_orders or result.effect.owed or result.notice
                 notable = cli.dry_run or not result.applied or has_consequences
-                message = describe(operation, result, dry_run=cli.dry_run, duplicate=duplicate) if notable else ""
+                message = describe(operation, result, dry_run=cli.dry_run) if notable else ""
             if message and (cli.dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{label(row)}: {message}")
             show(number, len(rows))
