@@ -13,8 +13,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import current_operator, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
-from orderwright.entrypoints.cli.output import to_json
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress, to_json
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import Yes
 

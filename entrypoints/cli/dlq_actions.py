@@ -31,8 +31,7 @@ from orderwright.entrypoints.cli.dlq_inspection import (
     iter_dead_letters,
 )
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
-from orderwright.entrypoints.cli.output import cell
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import cell, progress
 from orderwright.entrypoints.cli.signals import stopping
 from orderwright.entrypoints.cli.write_commands import DryRun, Yes, confirm
 

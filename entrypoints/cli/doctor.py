@@ -8,7 +8,7 @@ import typer
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 
 
 @command(app, "doctor", data=True, settings=GATEWAY_OPTIONS)

@@ -11,7 +11,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 
 app = group("jobs", "Inspect, audit and rebuild the job queue.")
 

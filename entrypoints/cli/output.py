@@ -1,4 +1,4 @@
-"""Write command output as tables, JSON or JSON Lines.
+"""Write command output as tables, JSON or JSON Lines, and show the progress of a long command.
 
 Control characters and Unicode text direction characters are escaped, so that untrusted text cannot manipulate the
 terminal. Rows are streamed to limit memory use.
@@ -6,9 +6,10 @@ terminal. Rows are streamed to limit memory use.
 
 import re
 import sys
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from datetime import UTC, datetime, tzinfo
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime, timedelta, tzinfo
 from decimal import Decimal
 from itertools import islice
 from typing import Any, Literal
@@ -17,7 +18,9 @@ from msgspec import Struct, structs
 
 Format = Literal["table", "json", "jsonl"]
 Row = Mapping[str, Any]
+ProgressCallback = Callable[[int, int], None]
 
+REPORT_INTERVAL_S = 5.0
 _UNSAFE = re.compile("[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
 _COLUMN_TITLES = {"why": "reason", "promise": "guarantee", "here": "recorded", "there": "compared with"}
 _BLOCK_ROWS = 1000
@@ -95,6 +98,24 @@ def relative_time(at: datetime, now: datetime | None = None) -> str:
     return "now"
 
 
+@contextmanager
+def progress(label: str) -> Iterator[ProgressCallback]:
+    """Show a progress bar, and yield a callback that takes the completed and total counts.
+
+    If the output is not a terminal, print a progress line every few seconds instead.
+    """
+    if not sys.stderr.isatty():
+        yield _line_reporter(label)
+        return
+    from rich.console import Console
+    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
+
+    columns = (TextColumn(label), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
+    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+        task = bar.add_task(label, total=None)
+        yield lambda done, total: bar.update(task, completed=done, total=total)
+
+
 def _json_default(value: object) -> object:
     if isinstance(value, Struct):
         return structs.asdict(value)
@@ -156,3 +177,20 @@ def _is_numeric(column: str, rows: Sequence[Row]) -> bool:
 
 def _title(column: str) -> str:
     return _COLUMN_TITLES.get(column, column.replace("_", " "))
+
+
+def _line_reporter(label: str) -> ProgressCallback:
+    next_at = time.monotonic() + REPORT_INTERVAL_S
+    first: tuple[float, int] | None = None  # resumed work does not start at zero
+
+    def show(done: int, total: int) -> None:
+        nonlocal next_at, first
+        now = time.monotonic()
+        started_at, started_from = first = first or (now, done)
+        if now >= next_at:
+            next_at, eta = now + REPORT_INTERVAL_S, ""
+            if started_from < done < total:
+                eta = f", ETA {timedelta(seconds=round((total - done) * (now - started_at) / (done - started_from)))}"
+            sys.stderr.write(f"{label}: {done} of {total}{eta}\n")
+
+    return show

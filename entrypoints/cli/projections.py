@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:

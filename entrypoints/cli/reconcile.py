@@ -20,7 +20,7 @@ from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.arguments import parse_time_option
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment

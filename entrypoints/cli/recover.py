@@ -12,7 +12,7 @@ from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.arguments import current_operator
 from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 from orderwright.entrypoints.cli.write_commands import Yes, confirm
 
 if TYPE_CHECKING:

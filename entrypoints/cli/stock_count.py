@@ -18,7 +18,7 @@ from orderwright.entrypoints.cli import stock_input
 from orderwright.entrypoints.cli.arguments import checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, usage_errors
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import MAX_MESSAGES, WRITE_OPTIONS
 

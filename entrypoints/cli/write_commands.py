@@ -13,7 +13,7 @@ import typer
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage
-from orderwright.entrypoints.cli.progress import progress
+from orderwright.entrypoints.cli.output import progress
 
 if TYPE_CHECKING:
     from orderwright.application.commands.command import Command, OrderCommand
