@@ -6,7 +6,7 @@ both use etcd if `coordination_url` is set, and PostgreSQL otherwise.
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, suppress
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
 from hashlib import sha256
 from itertools import chain
@@ -29,7 +29,6 @@ from orderwright.application.settings.runtime_settings import EffectiveSettings,
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.application.settings.watcher import SettingsWatcher, read_once, revision_to_restore
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.custom_steps.progress import dependency_name
 from orderwright.entrypoints.bootstrap.process_config import breaker_limits, default_name
 from orderwright.entrypoints.bootstrap.storage import DatabaseBackedFactory, Storage
@@ -228,7 +227,8 @@ class BreakerFactory:
             PostgresBreakers(self._database()),
             limits,
             process=default_name("cli"),
-            exclude_outage_time=self._exclude_outage_time,
+            # The event store is opened lazily, because this is rarely needed.
+            exclude_outage_time=lambda *outage: self._storage.store().exclude_outage_time(*outage),
             named=chain(self._named_dependencies(), self._custom_step_dependencies()),
         )
 
@@ -247,10 +247,6 @@ class BreakerFactory:
 
         with suppress(Misconfigured):
             yield from map(dependency_name, load_steps(self._settings.custom_steps))
-
-    def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
-        """Delegate to the event store, which is opened lazily because this is rarely needed."""
-        return self._storage.store().exclude_outage_time(steps, began, ended)
 
     @once
     def _database(self) -> Database:

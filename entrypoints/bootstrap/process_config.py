@@ -29,7 +29,7 @@ def worker_settings(
 ) -> WorkerSettings:
     """Build a step worker's configuration."""
     settings = effective.settings
-    call_limit_s = _max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S
+    call_limit_s = providers.payment_features(settings).max_calls * settings.call_deadline_s + CALL_GRACE_S
     return WorkerSettings(
         name=name,
         steps=steps,
@@ -72,10 +72,6 @@ def _step_limits(settings: Settings, timeout_s: float) -> dict[str, ServiceLimit
     }
 
 
-def _max_calls(settings: Settings) -> int:
-    return providers.payment_features(settings).max_calls
-
-
 def breaker_limits(settings: Settings) -> Limits:
     """Build the circuit breaker thresholds. A probe permit outlasts a status lookup plus the request."""
     return Limits(
@@ -88,7 +84,7 @@ def breaker_limits(settings: Settings) -> Limits:
         open_s=settings.breaker_open_s,
         open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),
         permits=settings.breaker_probes,
-        permit_s=(_max_calls(settings) + 1) * settings.call_deadline_s,
+        permit_s=(providers.payment_features(settings).max_calls + 1) * settings.call_deadline_s,
         slow_services={name: limit.timeout_s for name, limit in _service_limits(settings).items()},
         release_factor=settings.breaker_release_factor,
         release_floor=settings.breaker_release_floor,

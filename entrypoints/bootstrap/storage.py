@@ -68,7 +68,12 @@ class Storage:
     def dsn(self) -> str:
         """Return the database's DSN, starting the embedded server if no database is configured."""
         url = self._settings.database_url
-        return validate_dsn(url.get_secret_value()) if url else self._embedded()
+        if url:
+            return validate_dsn(url.get_secret_value())
+        from orderwright.infrastructure.embedded.shared_server import embedded_server
+
+        self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
+        return self._server.start().dsn
 
     @once
     def direct_dsn(self) -> str:
@@ -78,12 +83,6 @@ class Storage:
         if url and same_database(self.dsn(), direct) is False:
             raise Misconfigured("the settings direct_url and database_url must point to the same database")
         return direct
-
-    def _embedded(self) -> str:
-        from orderwright.infrastructure.embedded.shared_server import embedded_server
-
-        self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
-        return self._server.start().dsn
 
     def restart_embedded(self) -> bool:
         """Restart the embedded server if it has died. Return whether it was restarted."""
