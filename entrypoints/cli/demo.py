@@ -70,13 +70,12 @@ def demo(  # noqa: PLR0913 - one argument per option
     )
     user_orders = _read_orders(cli, orders, file_options) if orders else []
     directory = Path(cli.flags.get("data_dir", DEFAULT_DATA_DIR))
-    options = Options(workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service == "stripe")
+    stripe = payment_service == "stripe"
+    options = Options(workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=stripe, orders=user_orders)
+    run_type = OrderFileDemo if user_orders else DemoRun
     display = LiveDisplay() if sys.stderr.isatty() else Display()
     with stopping() as stopper, fresh_demo_directory(directory), display:
-        if user_orders:
-            run: DemoRun = OrderFileDemo(directory, options, display, stopper.wait, user_orders)
-        else:
-            run = DemoRun(directory, options, display, stopper.wait)
+        run = run_type(directory, options, display, stopper.wait)
         try:
             summary = run.execute()
         except Interrupted:

@@ -43,13 +43,17 @@ WaitForStop = Callable[[float], bool]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """Demo options. `rate` is in orders per second. The run stops after `timeout_s`, even if orders are open."""
+    """Demo options. `rate` is in orders per second. The run stops after `timeout_s`, even if orders are open.
+
+    `orders` are the user's own orders, for `OrderFileDemo`.
+    """
 
     workers: int = 3
     seed: int = 20
     rate: float = 200.0
     timeout_s: float = 120.0
     stripe: bool = False
+    orders: Sequence[Mapping[str, Any]] = ()
 
 
 class Interrupted(OrderwrightError):
@@ -68,8 +72,7 @@ class DemoRun:
         self._wait_for_stop = wait_for_stop
         self._resources = ExitStack()
         self._checkout = self._resources.enter_context(Checkout()) if options.stripe else None
-        orders = northwind.submissions()
-        self._orders = [self._checkout.with_saved_card(order) if self._checkout else order for order in orders]
+        self._orders = self._load_orders()
         self._failure: str | None = None
 
     def close(self) -> None:
@@ -97,6 +100,9 @@ class DemoRun:
         self._shop_thread.start()
         self._run_until_finished(runtime, users, started_at)
         return self._summarize(runtime, users, time.monotonic() - started_at)
+
+    def _load_orders(self) -> list[dict[str, Any]]:
+        return [self._checkout.with_saved_card(order) if self._checkout else order for order in northwind.submissions()]
 
     def _stock_warehouses(self, users: SimulatedUsers) -> None:
         users.define_bundles()
@@ -163,7 +169,8 @@ class DemoRun:
         while time.monotonic() < deadline and self._failure is None:
             self._pause(POLL_INTERVAL_S)
             with suppress(StoreUnavailable):
-                snapshot = self._snapshot(runtime, users, started_at)
+                captured = sum(total.captured for total in runtime.queries.orders.totals())
+                snapshot = self._snapshot(runtime, users, started_at, captured)
                 self._display.update(snapshot)
                 users.review_holds()
                 if self._shop_thread.is_alive():
@@ -179,14 +186,14 @@ class DemoRun:
         if self._wait_for_stop(duration_s):
             raise Interrupted("the demo was stopped")
 
-    def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> ProgressSnapshot:
+    def _snapshot(self, runtime: Runtime, users: SimulatedUsers, started_at: float, captured: int) -> ProgressSnapshot:
         stages = runtime.queries.orders.counts()
         return ProgressSnapshot(
             seconds=time.monotonic() - started_at,
             orders=len(self._orders) + users.replacement_orders(),
             ended=sum(stages.get(stage, 0) for stage in FINAL_STAGES),
             stages=stages,
-            captured=sum(total.captured for total in runtime.queries.orders.totals()),
+            captured=captured,
             processes=len(self._supervisor.pids()) + 1,
         )
 
@@ -219,16 +226,8 @@ class OrderFileDemo(DemoRun):
 
     behaviour = json.dumps({k: v for k, v in json.loads(scenario.BEHAVIOUR).items() if not k.endswith("_share")})
 
-    def __init__(
-        self,
-        directory: Path,
-        options: Options,
-        display: Display,
-        wait_for_stop: WaitForStop,
-        orders: Sequence[Mapping[str, Any]],
-    ) -> None:
-        super().__init__(directory, options, display, wait_for_stop)
-        self._orders = list({order["order_id"]: _for_simulator(order) for order in orders}.values())
+    def _load_orders(self) -> list[dict[str, Any]]:
+        return list({order["order_id"]: _for_simulator(order) for order in self._options.orders}.values())
 
     def _stock_warehouses(self, users: SimulatedUsers) -> None:
         demand = Counter[tuple[str, str]]()
@@ -247,19 +246,14 @@ class OrderFileDemo(DemoRun):
             self._failure = f"the orders could not be submitted: {error}"
 
     def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
-        while (seconds := time.monotonic() - started_at) < self._options.timeout_s and self._failure is None:
+        while time.monotonic() - started_at < self._options.timeout_s and self._failure is None:
             self._pause(POLL_INTERVAL_S)
             with suppress(StoreUnavailable):
-                stages = runtime.queries.orders.counts()
-                ended, count = sum(stages.get(stage, 0) for stage in FINAL_STAGES), len(self._supervisor.pids()) + 1
-                self._display.update(
-                    ProgressSnapshot(
-                        seconds=seconds, orders=len(self._orders), ended=ended, stages=stages, processes=count
-                    )
-                )
+                snapshot = self._snapshot(runtime, users, started_at, captured=0)
+                self._display.update(snapshot)
                 users.review_holds()
                 _collect_pickups(runtime)
-                if ended == len(self._orders) and _is_idle(runtime):
+                if snapshot.ended == snapshot.orders and _is_idle(runtime):
                     return
 
 
