@@ -6,26 +6,15 @@ from pydantic_core import PydanticCustomError
 from orderwright.application.time_input import parse_seconds
 
 
-def _to_seconds(value: object) -> object:
+def _convert(value: object, unit_s: int) -> object:
     """Convert text that ends in a letter. Pydantic validates every other value as a number."""
-    if not _has_unit(value):
+    if not (isinstance(value, str) and value.strip()[-1:].isalpha()):
         return value
     try:
-        return parse_seconds(str(value))
+        return parse_seconds(value) / unit_s
     except ValueError:
         raise PydanticCustomError("duration", "must be a number, or a duration such as 90s, 15m, 2h or 30d") from None
 
 
-def _to_days(value: object) -> object:
-    seconds = _to_seconds(value)
-    if _has_unit(value) and isinstance(seconds, float):
-        return seconds / 86_400
-    return value
-
-
-def _has_unit(value: object) -> bool:
-    return isinstance(value, str) and value.strip()[-1:].isalpha()
-
-
-IN_SECONDS = BeforeValidator(_to_seconds)
-IN_DAYS = BeforeValidator(_to_days)
+IN_SECONDS = BeforeValidator(lambda value: _convert(value, unit_s=1))
+IN_DAYS = BeforeValidator(lambda value: _convert(value, unit_s=86_400))

@@ -39,7 +39,9 @@ def assign(values: Values, name: str, text: str) -> Values:
 
     The text is parsed as JSON if possible. Otherwise it is a string or, for `paused`, a comma-separated list.
     """
-    value = _parse_value(text)
+    value: Value = text
+    with suppress(ValueError, RecursionError):
+        value = json.loads(text)
     if name == "paused" and isinstance(value, str):
         value = [part.strip() for part in value.split(",") if part.strip()]
     changed: dict[str, Any] = deepcopy(dict(values))
@@ -151,14 +153,6 @@ class SettingsEditor:
             with suppress(StoreUnavailable):
                 return self._store.change(expected, values, who=who, why=why, request=request)
         return self._store.change(expected, values, who=who, why=why, request=request)
-
-
-def _parse_value(text: str) -> Value:
-    try:
-        value: Value = json.loads(text)
-    except (ValueError, RecursionError):
-        return text
-    return value
 
 
 def _flatten(values: Values, prefix: str = "") -> Iterator[tuple[str, Value]]:
