@@ -24,17 +24,20 @@ from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Fie
 from orderwright.application.files.secret_files import FileText
 from orderwright.application.files.text_files import UnreadableTextError, read_text
 from orderwright.application.settings.durations import IN_DAYS, IN_SECONDS
-from orderwright.application.settings.shipping_label_settings import Centimeters, Grams, ProductSettings, SenderSettings
-from orderwright.application.settings.shop_settings import SHOP_SECRETS, ShopName, ShopSettings, validate_prefixes
-from orderwright.application.settings.warehouse_settings import (
+from orderwright.application.settings.shipping_settings import (
     FACTORY,
     URL,
+    Centimeters,
     Country,
+    Grams,
     Identifier,
+    ProductSettings,
+    SenderSettings,
     WarehouseService,
     WarehouseSettings,
     token_setting,
 )
+from orderwright.application.settings.shop_settings import SHOP_SECRETS, ShopName, ShopSettings, validate_prefixes
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail

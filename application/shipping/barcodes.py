@@ -17,7 +17,7 @@ from zlib import crc32
 
 from orderwright.application.feed.reader import LogReader
 from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.settings.shipping_label_settings import ProductSettings
+from orderwright.application.settings.shipping_settings import ProductSettings
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.streams import fulfillment_number, order_id_of
 

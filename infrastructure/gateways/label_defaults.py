@@ -5,7 +5,7 @@ The defaults cover the sender's address, weights, parcel size and customs data.
 
 from msgspec.structs import replace
 
-from orderwright.application.settings.shipping_label_settings import ProductSettings
+from orderwright.application.settings.shipping_settings import ProductSettings
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.outside import BuyLabel
 from orderwright.domain.shipping import ParcelItem, ShipFrom, TaxId
