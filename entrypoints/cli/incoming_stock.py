@@ -16,12 +16,12 @@ from orderwright.application.stock_and_cancellation_csv import StockRow, StockTa
 from orderwright.application.time_input import parse_date
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli import stock
 from orderwright.entrypoints.cli.arguments import checked_id, parse_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, Usage, usage_errors
 from orderwright.entrypoints.cli.output import progress
-from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
+from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import DRY_RUN_OPTION, WRITE_OPTIONS, report
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
     quantity: Annotated[
         int | None,
         typer.Argument(
-            parser=stock_input.signed_units,
+            parser=stock.signed_units,
             metavar="QUANTITY",
             help="total number of units in the delivery, including those already received",
         ),
@@ -78,7 +78,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
             moved = [replace(line, date=default) for line in lines]
             return _execute(cli, runtime, moved)
     else:
-        rows = [stock_input.single_row(warehouse, sku, quantity)._replace(extra={"delivery": delivery, "date": ""})]
+        rows = [stock.single_row(warehouse, sku, quantity)._replace(extra={"delivery": delivery, "date": ""})]
     commands = [
         ExpectStock(
             row.warehouse, decode_id(row.sku), row.units, delivery=row.extra["delivery"], date=_day(row, default)
@@ -86,7 +86,7 @@ def expect(  # noqa: PLR0913 - one parameter per option
         for row in rows
     ]
     with cli.runtime() as runtime:
-        stock_input.check_warehouses(cli, runtime, rows, strict=True)
+        stock.check_warehouses(cli, runtime, rows, strict=True)
         return _execute(cli, runtime, commands)
 
 
@@ -98,7 +98,7 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     destination: Annotated[str, typer.Argument(metavar="TO", help="the warehouse that will receive them")],
     sku: Sku = None,
     quantity: Annotated[
-        int | None, typer.Argument(parser=stock_input.positive_units, metavar="QUANTITY", help="number of units sent")
+        int | None, typer.Argument(parser=stock.positive_units, metavar="QUANTITY", help="number of units sent")
     ] = None,
     delivery: Annotated[
         str,
@@ -116,17 +116,17 @@ def transfer(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.stock.incoming_stock import TransferStock
 
     checked_id(delivery, "--delivery")
-    stock_input.checked_warehouse(destination, "TO")
+    stock.checked_warehouse(destination, "TO")
     if file is None:
-        rows = [stock_input.single_row(origin, sku, quantity)]
+        rows = [stock.single_row(origin, sku, quantity)]
     else:
-        rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
+        rows = stock.read_rows(cli, StockTable(file, "quantity", warehouse=origin), sku, quantity)
         rows = [row for row in files.merge_rows(rows) if row.units]
-        stock_input.require_rows(rows, file)
+        stock.require_rows(rows, file)
     create = partial(TransferStock, destination=destination, delivery=delivery, date=_date(day))
     commands = [create(origin, decode_id(row.sku), row.units) for row in rows]
     with cli.runtime() as runtime:
-        stock_input.check_warehouses(cli, runtime, [StockRow("", destination, "", 1, {})], strict=True)
+        stock.check_warehouses(cli, runtime, [StockRow("", destination, "", 1, {})], strict=True)
         return _execute(cli, runtime, commands)
 
 
@@ -202,7 +202,7 @@ def _iso_date(row: StockRow) -> str:
 def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) -> list[StockRow]:
     """Return one row per delivery, warehouse and SKU, with its delivery ID and an ISO date or none."""
     rows, days = [], dict[tuple[str, ...], str]()
-    for row in stock_input.read_rows(cli, table, *arguments):
+    for row in stock.read_rows(cli, table, *arguments):
         if not (name := row.extra["delivery"] or delivery):
             raise CommandRefused(
                 "the row has no delivery ID; add a `delivery` column, or pass --delivery", field=row.location
@@ -213,7 +213,7 @@ def _dated_rows(cli: Cli, table: StockTable, delivery: str, *arguments: object) 
                 f"delivery {name} lists this SKU with two dates; give each date its own delivery ID", field=row.location
             )
         rows.append(row._replace(extra={"delivery": name, "date": day}))
-    stock_input.require_rows(rows, table.path)
+    stock.require_rows(rows, table.path)
     return files.merge_rows(rows, "delivery")
 
 

@@ -1,14 +1,20 @@
-"""`orderwright stock`: receive, adjust and show stock."""
+"""`orderwright stock`: receive, adjust and show stock.
 
+The other `stock` commands share this module's arguments, and its checks of files and warehouses.
+"""
+
+from collections.abc import Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows
+from orderwright.application.files.csv_reader import normalize_header
+from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows, parse_units
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import (
     AsOfOption,
     Reason,
@@ -18,8 +24,7 @@ from orderwright.entrypoints.cli.arguments import (
     required_reason,
 )
 from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
-from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
-from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import (
     DRY_RUN_OPTION,
     WRITE_OPTIONS,
@@ -31,9 +36,31 @@ from orderwright.entrypoints.cli.write_commands import (
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
+    from orderwright.application.stock.count_file import CountFile
+    from orderwright.entrypoints.bootstrap import Runtime
 
+app = group("stock", "Receive, count, transfer and show stock.")
+
+Warehouse = Annotated[
+    str | None, typer.Argument(metavar="WAREHOUSE", help="warehouse ID; omit it if --file has a warehouse column")
+]
+Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
 COLUMNS = ["warehouse", "sku", "available", "on_hand", "allocated", "backordered", "incoming"]
 _FURTHER_PART = "; if these are further units, pass a new --part"
+
+
+def signed_units(text: str) -> int:
+    """Parse a quantity with the same rules as in CSV files. The default parser reads `1.000` as 1."""
+    try:
+        return parse_units(text, "it", signed=True)
+    except CommandRefused as error:
+        raise typer.BadParameter(error.reason) from None
+
+
+def positive_units(text: str) -> int:
+    if (units := signed_units(text)) < 1:
+        raise typer.BadParameter("it must be at least 1")
+    return units
 
 
 @command(app, "receive", options=DRY_RUN_OPTION)
@@ -44,7 +71,7 @@ def receive(  # noqa: PLR0913 - one parameter per option
     sku: Sku = None,
     quantity: Annotated[
         int | None,
-        typer.Argument(parser=stock_input.positive_units, metavar="QUANTITY", help="number of units received"),
+        typer.Argument(parser=positive_units, metavar="QUANTITY", help="number of units received"),
     ] = None,
     delivery: Annotated[
         str,
@@ -87,12 +114,12 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
     checked_id(delivery, "--delivery")
     if file is not None:
-        rows = stock_input.read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
+        rows = read_rows(cli, StockTable(file, "quantity", warehouse=warehouse or ""), sku, quantity)
         return _receive_rows(cli, merge_rows(rows), delivery, part)
-    row = stock_input.single_row(warehouse, sku, quantity)
+    row = single_row(warehouse, sku, quantity)
     request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery, part=part)
     with cli.runtime() as runtime:
-        stock_input.check_warehouses(cli, runtime, [row])
+        check_warehouses(cli, runtime, [row])
         result = apply(cli, runtime, request)
         window_s = runtime.settings.consolidation_window_s
     if cli.dry_run or not result.applied:
@@ -122,7 +149,7 @@ def _receive_rows(cli: Cli, rows: list[StockRow], delivery: str, part: str) -> i
         )
     earlier = len(items)
     with cli.runtime() as runtime:
-        stock_input.check_warehouses(cli, runtime, rows)
+        check_warehouses(cli, runtime, rows)
         for batch in parts:
             result = apply(cli, runtime, batch)
             earlier -= len(result.effect.stock)
@@ -147,7 +174,7 @@ def adjust(
     quantity: Annotated[
         int | None,
         typer.Argument(
-            parser=stock_input.signed_units,
+            parser=signed_units,
             metavar="QUANTITY",
             help="number of units to add or remove: positive for found stock, negative for lost stock",
         ),
@@ -184,14 +211,14 @@ def adjust(
             return apply(cli, runtime, request(row))
 
         if file is None:
-            row = stock_input.single_row(warehouse, sku, quantity)
-            stock_input.check_warehouses(cli, runtime, [row])
+            row = single_row(warehouse, sku, quantity)
+            check_warehouses(cli, runtime, [row])
             return report(cli, request(row), adjust_row(row))
         table = StockTable(file, "quantity", (REASON,), signed=True, warehouse=warehouse or "")
-        rows = merge_rows(stock_input.read_rows(cli, table, sku, quantity))
+        rows = merge_rows(read_rows(cli, table, sku, quantity))
         for row in rows:  # before anything is recorded
             required_reason(row.extra["reason"] or reason)
-        stock_input.check_warehouses(cli, runtime, rows)
+        check_warehouses(cli, runtime, rows)
         return execute_rows(cli, rows, adjust_row, operation=AdjustStock.operation, summary="SKUs adjusted")
 
 
@@ -226,3 +253,55 @@ def show(
     empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
     details = ["in_transit", "received", "shipped"] if show_all else []
     cli.rows(map(asdict, rows), [*COLUMNS, *details], empty=empty)
+
+
+def single_row(warehouse: str | None, sku: str | None, quantity: int | None) -> StockRow:
+    if warehouse is None or sku is None or quantity is None:
+        raise Usage("specify WAREHOUSE SKU QUANTITY, or --file")
+    return StockRow("", checked_warehouse(warehouse), parse_id(sku, "SKU"), quantity, {})
+
+
+def read_rows(cli: Cli, table: "StockTable | CountFile", *arguments: object) -> list[StockRow]:
+    """Read and check the whole file before any row is recorded. `arguments` are those that the file replaces."""
+    if any(argument is not None for argument in arguments):
+        raise Usage("--file cannot be combined with SKU or QUANTITY")
+    if table.warehouse:
+        checked_warehouse(table.warehouse)
+    rows = list(table)
+    cli.echo(*table.warnings)
+    for row in rows:
+        checked_warehouse(row.warehouse, f"{row.location}: warehouse")
+    return rows
+
+
+def require_rows(rows: Sequence[object], file: object) -> None:
+    if not rows:
+        raise CommandRefused("the file has no rows that can be used", field=str(file))
+
+
+def check_warehouses(cli: Cli, runtime: "Runtime", rows: Sequence[StockRow], *, strict: bool = False) -> None:
+    """Warn of unknown warehouses. Stock cannot be added under a misspelled ID or, if `strict`, any unknown one."""
+    configured = [warehouse.id for warehouse in runtime.settings.warehouses]
+    spellings = {normalize_header(warehouse): warehouse for warehouse in configured}
+    for row in rows:
+        if row.units > 0 and row.warehouse not in configured:
+            if meant := spellings.get(normalize_header(row.warehouse)):
+                problem = f"warehouse {row.warehouse} is not in the settings; did you mean {meant}?"
+                raise CommandRefused(problem, field=row.location or None)
+            if strict:
+                problem = f"warehouse {row.warehouse} is not in the `warehouses` setting ({', '.join(configured)})"
+                raise CommandRefused(problem, field=row.location or None)
+    for warehouse in dict.fromkeys(row.warehouse for row in rows):
+        if warehouse not in configured:
+            cli.echo(
+                f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet; add "
+                "it to the `warehouses` setting"
+            )
+
+
+def checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:
+    from orderwright.application.commands.stock_command import check_warehouse
+
+    with usage_errors():
+        check_warehouse(warehouse, name)
+    return warehouse

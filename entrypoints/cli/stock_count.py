@@ -14,12 +14,12 @@ from orderwright.application.stock_and_cancellation_csv import StockRow, merge_r
 from orderwright.application.time_input import is_age, parse_time_of_day
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli import stock_input
+from orderwright.entrypoints.cli import stock
 from orderwright.entrypoints.cli.arguments import checked_id
 from orderwright.entrypoints.cli.command_decorator import Cli, command
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED, Usage, usage_errors
 from orderwright.entrypoints.cli.output import progress
-from orderwright.entrypoints.cli.stock_input import Sku, Warehouse, app
+from orderwright.entrypoints.cli.stock import Sku, Warehouse, app
 from orderwright.entrypoints.cli.write_commands import MAX_MESSAGES, WRITE_OPTIONS
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ def count(  # noqa: PLR0913 - one parameter per option
     warehouse: Warehouse = None,
     sku: Sku = None,
     quantity: Annotated[
-        int | None, typer.Argument(parser=stock_input.signed_units, metavar="QUANTITY", help="number of units counted")
+        int | None, typer.Argument(parser=stock.signed_units, metavar="QUANTITY", help="number of units counted")
     ] = None,
     file: Annotated[
         Path | None,
@@ -73,7 +73,7 @@ def count(  # noqa: PLR0913 - one parameter per option
     if file is None:
         if location or add_reserved:
             raise Usage("--location and --add-reserved need --file")
-        rows = [stock_input.single_row(warehouse, sku, quantity)]
+        rows = [stock.single_row(warehouse, sku, quantity)]
     elif cli.key or cli.dry_run or (at and not is_age(at)):
         reserved = _reserved_units(cli, add_reserved) if add_reserved else None
         table = CountFile(path=file, warehouse=warehouse or "", locations=location or (), reserved=reserved)
@@ -87,7 +87,7 @@ def count(  # noqa: PLR0913 - one parameter per option
     create = partial(CountStock, at=counted_at, packed_included=included, confirm=yes or (cli.dry_run and not file))
     counts = [create(row.warehouse, decode_id(row.sku), row.units) for row in rows]
     with cli.runtime() as runtime:
-        stock_input.check_warehouses(cli, runtime, rows, strict=True)
+        stock.check_warehouses(cli, runtime, rows, strict=True)
         run = CountRun(runtime.handler(dry_run=cli.dry_run), cli.actor, cli.key)
         with progress("SKUs compared") as show:
             run.review(counts, show)
@@ -117,12 +117,12 @@ def _reserved_units(cli: Cli, shop: str) -> Counter[str]:
 
 def _read(cli: Cli, table: CountFile, *arguments: object) -> tuple[list[StockRow], bool]:
     """Return one row per SKU, and whether a negative row was skipped. Its SKU's other rows are skipped too."""
-    rows = stock_input.read_rows(cli, table, *arguments)
+    rows = stock.read_rows(cli, table, *arguments)
     negative = {(row.warehouse, row.sku): row for row in rows if row.units < 0}
     for row in negative.values():
         cli.echo(f"{row.location}: skipped, because {decode_id(row.sku)} has negative stock ({row.units}); count it")
     rows = [row for row in rows if (row.warehouse, row.sku) not in negative]
-    stock_input.require_rows(rows, table.path)
+    stock.require_rows(rows, table.path)
     merged = merge_rows(rows)
     if len(merged) < len(rows):
         cli.echo(f"{len(rows) - len(merged)} row(s) repeat a SKU, so their quantities were added to its first row")
