@@ -5,21 +5,14 @@ Queries normally go to the read replica. They go to the primary if the replica i
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 from threading import Lock
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 import structlog
 
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import (
-    Connection,
-    Database,
-    connect,
-    translate_errors,
-    validate_dsn,
-    with_timeout,
-)
+from orderwright.infrastructure.postgres.database import Connection, Database, open_session, validate_dsn, with_timeout
 
 if TYPE_CHECKING:
     from orderwright.application.settings.startup_settings import Settings
@@ -78,7 +71,7 @@ class ReplicaRouter:
                     log.warning("querying the primary instead of the replica", why=str(error))
                 self._warned = True
         if at_least:
-            with closing(connect(self._primary, application="orderwright position")) as connection:
+            with open_session(self._primary, application="orderwright position") as connection:
                 _wait_for_position(connection, models, at_least, self._settings.replica_wait_s)
         return query(self.on_primary())
 
@@ -114,7 +107,7 @@ class ReplicaRouter:
 
         Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
         """
-        with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
+        with open_session(dsn, application="orderwright replica", writable=False) as connection:
             status = _state(connection)
             if status.lag_s is None or status.lag_s > self._settings.replica_lag_s:
                 raise NotCaughtUp(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
@@ -123,14 +116,14 @@ class ReplicaRouter:
 
 def state(dsn: str) -> ReplicaState:
     """Return the replication status. Raises `StoreUnavailable`."""
-    with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
+    with open_session(dsn, application="orderwright replica", writable=False) as connection:
         return _state(connection)
 
 
 def _state(connection: Connection) -> ReplicaState:
-    with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
-        row = connection.execute(_STATE).fetchone()
-    return ReplicaState(*row) if row else ReplicaState(is_standby=False, lag_s=None)
+    with with_timeout(connection, _CALL_TIMEOUT_S):
+        [row] = connection.execute(_STATE)
+    return ReplicaState(*row)
 
 
 def _wait_for_position(connection: Connection, models: Sequence[str], at_least: int, wait_s: float) -> None:
@@ -145,6 +138,6 @@ def _wait_for_position(connection: Connection, models: Sequence[str], at_least: 
 
 
 def _min_checkpoint(connection: Connection, models: Sequence[str]) -> int:
-    with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
-        row = connection.execute(_MIN_CHECKPOINT, [list(models)]).fetchone()
-    return int(row[0]) if row else 0
+    with with_timeout(connection, _CALL_TIMEOUT_S):
+        [(position,)] = connection.execute(_MIN_CHECKPOINT, [list(models)])
+    return int(position)

@@ -6,7 +6,7 @@ For each batch of events, these two projections load the affected rows, update t
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from operator import attrgetter
-from typing import get_args
+from typing import TypeVar, get_args
 
 from orderwright.application.projections import order_summary, stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
@@ -25,6 +25,7 @@ from orderwright.infrastructure.postgres.projections.order_problems import Atten
 from orderwright.infrastructure.postgres.projections.reporting_tables import Overview
 from orderwright.infrastructure.postgres.queries import load
 
+T = TypeVar("T")
 _SQL = load("read_models")
 
 
@@ -153,15 +154,16 @@ RETIRED_NAMES = frozenset({"order_timeline"})
 def read_models(names: Iterable[str | Projection] | None = None, custom: Iterable[Projection] = ()) -> list[Projection]:
     """Return the given projections, looking up those given by name. The default is all built-in and `custom` ones."""
     known = {**READ_MODELS, **{model.name: model for model in custom}}
+    return [known[name] if isinstance(name, str) else name for name in select(names, known)]
+
+
+def select(names: Iterable[T] | None, known: Collection[str]) -> list[T | str]:
+    """Return the distinct `names`, or else all `known` ones, without the retired ones. Raises `Misconfigured`."""
     selected = [name for name in dict.fromkeys(known if names is None else names) if name not in RETIRED_NAMES]
-    require_known([name for name in selected if isinstance(name, str)], known)
-    return [known[name] if isinstance(name, str) else name for name in selected]
-
-
-def require_known(names: Iterable[str], known: Collection[str]) -> None:
-    for name in names:
-        if name not in known:
+    for name in selected:
+        if isinstance(name, str) and name not in known:
             raise Misconfigured(
                 f"There is no projection {name!r}; the available projections are {', '.join(known)}. "
                 "Register your own in the `projections` setting."
             )
+    return selected

@@ -15,10 +15,9 @@ from orderwright.infrastructure.postgres.database import Connection
 IDLE_TIMEOUT = "60s"
 
 
-def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **session: str) -> Connection:
+def connect(dsn: str, *, application: str, **session: str) -> Connection:
     """Open an autocommit connection with timeouts and fast JSON serialization."""
-    settings = {"statement_timeout": statement_timeout, "client_min_messages": "warning", **session}
-    connection = database.connect(dsn, application=application, writable=True, **settings)
+    connection = database.connect(dsn, application=application, writable=True, client_min_messages="warning", **session)
     set_json_dumps(orjson.dumps, connection)
     set_json_loads(orjson.loads, connection)
     return connection
