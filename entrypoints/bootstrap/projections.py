@@ -17,9 +17,9 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres import projections
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, RETIRED_NAMES, read_models
 from orderwright.infrastructure.postgres.projections.comparison import TableDiff, diff
-from orderwright.infrastructure.postgres.projections.install import drop, install
 from orderwright.infrastructure.postgres.projections.projection_status import wait_for_position
 from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt, Resume, RolledBack, rollback
+from orderwright.infrastructure.postgres.projections.versions import drop, install
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.projector.replay import replay
 

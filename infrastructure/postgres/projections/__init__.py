@@ -5,9 +5,9 @@ The functions that compute rows from events are in `application.projections`. Th
 
 from orderwright.application.projections.query_interface import Difference as Difference
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS as READ_MODELS
+from orderwright.infrastructure.postgres.projections.checkpoints import Partitioning as Partitioning
+from orderwright.infrastructure.postgres.projections.checkpoints import partition as partition
 from orderwright.infrastructure.postgres.projections.comparison import verify as verify
-from orderwright.infrastructure.postgres.projections.partitioning import Partitioning as Partitioning
-from orderwright.infrastructure.postgres.projections.partitioning import partition as partition
 from orderwright.infrastructure.postgres.projections.projection_status import status as status
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector as PostgresProjector
 from orderwright.infrastructure.postgres.projections.rebuild import PostgresRebuild as PostgresRebuild

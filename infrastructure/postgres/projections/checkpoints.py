@@ -2,12 +2,21 @@
 
 A read model that is split into partitions has one checkpoint per partition. The transaction that updates the read
 model's rows also locks and updates the checkpoint.
+
+A change of the number of partitions is immediate if all partitions have processed the event log up to the same event.
+Otherwise, the new count is saved as a pending change, and the projectors apply it once that is the case.
 """
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.application.ports.partition_hashing import MAX_PARTITIONS
+from orderwright.application.projections.projection import Projection
+from orderwright.domain.errors import Misconfigured
+from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
+from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
+from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projections")
@@ -28,6 +37,15 @@ class Checkpoint:
     partition: int
     barrier: int | None
     live_version: int | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Partitioning:
+    """The result of a repartitioning request. `done` is False until all partitions reach the same position."""
+
+    name: str
+    partitions: int
+    done: bool
 
 
 def model_of(name: str) -> str:
@@ -81,9 +99,22 @@ def stop(connection: Connection, name: str, at: int, reason: str, traceback: str
     )
 
 
-def request_partitions(connection: Connection, model: str, partitions: int) -> bool:
-    """Request a partition count. Return False if the partitions must first reach the same position."""
-    return connection.execute(_SQL["want_partitions"], {"name": model, "partitions": partitions}).fetchone() == (True,)
+def partition(dsn: str, partitions: int, names: Iterable[str | Projection] | None = None) -> list[Partitioning]:
+    """Request a partition count. Idempotent. Requesting the current count cancels a pending change."""
+    if not 1 <= partitions <= MAX_PARTITIONS:
+        raise Misconfigured(f"a projection has 1 to {MAX_PARTITIONS} partitions, not {partitions}")
+    models = read_models(names)
+    if custom := [model.name for model in models if not model.built_in]:
+        raise Misconfigured(
+            f"cannot partition a custom projection ({custom[0]}); only built-in projections support partitions"
+        )
+    results = []
+    with translate_errors(), connect(dsn, application="orderwright partitions") as connection:
+        for model in models:
+            row = connection.execute(_SQL["want_partitions"], {"name": model.name, "partitions": partitions}).fetchone()
+            results.append(Partitioning(name=model.name, partitions=partitions, done=row == (True,)))
+        AppendNotifier().notify(connection)
+    return results
 
 
 def swap_partitions(connection: Connection, model: str) -> bool:

@@ -25,7 +25,6 @@ from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints, event_pages, shadow_tables, versions
 from orderwright.infrastructure.postgres.projections.builtin_projections import read_models
 from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
-from orderwright.infrastructure.postgres.projections.install import install, require_free_names
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused, replay_session
 from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl, translate_ddl_errors
 from orderwright.infrastructure.postgres.queries import load
@@ -83,7 +82,7 @@ class PostgresRebuild:
     def __enter__(self) -> Self:
         for model in self._models:
             if not model.built_in:
-                install(self._dsn, model)
+                versions.install(self._dsn, model)
         with translate_ddl_errors(), ExitStack() as stack:
             self._connection = stack.enter_context(replay_session(self._dsn))
             shadow_tables.prepend_search_path(self._connection, shadow_tables.BUILD_SCHEMA)
@@ -170,7 +169,7 @@ def open_build(connection: Connection, model: Projection, resume: Resume) -> sha
         )
         raise CommandRefused(f"the read model {name} {problem}: run `orderwright replay {name} --no-switch`")
     if not model.built_in:
-        require_free_names(connection, model)
+        versions.require_free_names(connection, model)
         live = versions.live(connection, model)
         if live.version == code.version and live.tables != code.tables:
             raise CommandRefused(

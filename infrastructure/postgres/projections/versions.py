@@ -1,4 +1,4 @@
-"""Records which version of a projection's code wrote each set of its tables.
+"""Installs and drops a projection's sets of tables, and records which version of its code wrote each set.
 
 A projection has up to three sets of tables: live tables, tables that a rebuild is filling, and previous tables. The
 previous tables allow a rollback after a rebuild.
@@ -16,12 +16,15 @@ from psycopg.types.json import Jsonb
 from orderwright.application import projections
 from orderwright.application.projections.projection import Projection
 from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.migration_files import read_migrations
-from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl
+from orderwright.infrastructure.postgres.projections import checkpoints
+from orderwright.infrastructure.postgres.projections.session import connect, replay_session
+from orderwright.infrastructure.postgres.projections.table_ddl import TableDdl, translate_ddl_errors
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projection_versions")
+_PROJECTIONS = load("projections")
 
 Slot = Literal["live", "build", "previous"]
 SCHEMAS: dict[Slot, str] = {"build": "orderwright_build", "previous": "orderwright_previous"}
@@ -93,10 +96,51 @@ def discard(connection: Connection, name: str, slot: Slot) -> None:
 
 def reserve(connection: Connection, name: str) -> None:
     """Lock the `build` and `previous` tables for this session."""
-    if connection.execute(load("projections")["reserve_rebuild"], {"name": name}).fetchone() != (True,):
+    if connection.execute(_PROJECTIONS["reserve_rebuild"], {"name": name}).fetchone() != (True,):
         raise CommandRefused(
             f"the projection {name} is being rebuilt by another process; try again when that process has finished"
         )
+
+
+def install(dsn: str, model: Projection) -> bool:
+    """Create empty live tables, unless some version exists. Return whether they were created."""
+    with translate_ddl_errors(), connect(dsn, application="orderwright projections") as connection:
+        if read(connection, model.name, "live"):
+            return False
+        with transaction(connection):
+            connection.execute(_PROJECTIONS["wait_for"], {"name": model.name})
+            if read(connection, model.name, "live"):
+                return False
+            require_free_names(connection, model)
+            ddl = TableDdl(connection)
+            for table in model.tables:
+                ddl.create(table, ddl.live_schema)
+                ddl.grant_defaults(ddl.live(table.name))
+            save(connection, model.name, "live", of_code(model))
+            checkpoints.lock_all(connection, model.name)
+            checkpoints.move(connection, [model.name], 0)
+    return True
+
+
+def require_free_names(connection: Connection, model: Projection) -> None:
+    """Raise `Misconfigured` if the projection declares a table that belongs to something else."""
+    tables = [table.name for table in model.tables]
+    arguments = {"name": model.name, "tables": tables, "schema": TableDdl(connection).live_schema}
+    if taken := connection.execute(_SQL["taken_names"], arguments).fetchone():
+        raise Misconfigured(f"{model.name}: the table name {taken[0]} is already in use; choose another table name")
+
+
+def drop(dsn: str, name: str, *, keep_live: bool) -> None:
+    """Drop a projection's `build` and `previous` tables and, unless `keep_live`, its live tables and checkpoint."""
+    with translate_ddl_errors(), replay_session(dsn) as connection, connection.transaction():
+        reserve(connection, name)
+        for slot in SCHEMAS:
+            discard(connection, name, slot)
+        if not keep_live:
+            connection.execute(_PROJECTIONS["wait_for"], {"name": name})
+            discard(connection, name, "live")
+            if not connection.execute(_PROJECTIONS["delete"], {"name": name}).rowcount:
+                raise CommandRefused(f"there is no projection {name!r}; see `orderwright projections status`")
 
 
 @cache
