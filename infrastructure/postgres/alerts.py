@@ -45,7 +45,8 @@ def read_daily_stats(dsn: str, since: datetime, until: datetime) -> DailyStats:
     orders: Counter[str] = Counter()
     money: defaultdict[str, Counter[str]] = defaultdict(Counter)
     with open_session(dsn, application=_APPLICATION_NAME) as connection:
-        first, last = (_position_before(connection, moment) for moment in (since, until))
+        [(first,)] = connection.execute(_SQL["position_before"], {"moment": since})
+        [(last,)] = connection.execute(_SQL["position_before"], {"moment": until})
         for after in range(first, last, _BATCH_SIZE):
             arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
             for metric, currency, count, amount in connection.execute(_SQL["event_totals"], arguments):
@@ -75,8 +76,3 @@ def find_data_directory(dsn: str) -> Path | None:
             return None
         row = connection.execute(_SQL["data_directory"]).fetchone()
     return Path(row[0]) if row else _DEBIAN_DEFAULT
-
-
-def _position_before(connection: Connection, moment: datetime) -> int:
-    [(position,)] = connection.execute(_SQL["position_before"], {"moment": moment}).fetchall()
-    return int(position)

@@ -15,7 +15,7 @@ from psycopg.rows import dict_row
 from orderwright.application.breakers.model import Breaker, Changed, Permit, State, Transition
 from orderwright.application.breakers.outliers import FailingOrder
 from orderwright.domain.process.core.jobs import Step
-from orderwright.infrastructure.postgres.database import Database, transaction
+from orderwright.infrastructure.postgres.database import Database, column_arrays, transaction
 from orderwright.infrastructure.postgres.job_queue import filter_arguments
 from orderwright.infrastructure.postgres.queries import load
 
@@ -52,9 +52,8 @@ class PostgresBreakers:
         arguments = {"dependencies": names, "slots": slots, "calls": list(calls.values())}
         with self._database.connection() as connection:
             connection.execute(_SQL["count"], arguments)
-            connection.execute(
-                _SQL["delete_old_counts"], {"before": max(slots) - int(_CALL_COUNT_RETENTION_S / slot_s)}
-            )
+            oldest_kept = max(slots) - int(_CALL_COUNT_RETENTION_S / slot_s)
+            connection.execute(_SQL["delete_old_counts"], {"before": oldest_kept})
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
         rows = self._database.rows(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s})
@@ -101,14 +100,9 @@ def _arguments(breaker: Breaker) -> dict[str, Any]:
 
 
 def _transition_arguments(dependency: str, changes: Sequence[Changed], process: str) -> dict[str, Any]:
-    return {
-        "dependency": dependency,
-        "process": _sanitize(process),
-        "befores": [change.before for change in changes],
-        "afters": [change.after for change in changes],
-        "whys": [_sanitize(change.why) for change in changes],
-        "whos": [_sanitize(change.who) for change in changes],
-    }
+    rows = [(change.before, change.after, _sanitize(change.why), _sanitize(change.who)) for change in changes]
+    columns = column_arrays(rows, "befores", "afters", "whys", "whos")
+    return {"dependency": dependency, "process": _sanitize(process), **columns}
 
 
 def _sanitize(text: str) -> str:

@@ -8,7 +8,7 @@ import msgspec
 
 from orderwright.application.ports.bundles import RecipeChange
 from orderwright.domain.bundles import Recipe, Recipes
-from orderwright.infrastructure.postgres.database import Connection, fetch_all
+from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
@@ -33,12 +33,8 @@ class PostgresBundles:
             return _recipes(connection.execute(_SQL["page"], {"after": after, "limit": limit}, prepare=False))
 
     def save(self, changes: Sequence[RecipeChange], actor: str) -> None:
-        arguments = {
-            "skus": [change.sku for change in changes],
-            "recipes": [msgspec.json.encode(change.recipe).decode() for change in changes],
-            "entries": [change.audit_entry for change in changes],
-            "actor": actor,
-        }
+        rows = [(change.sku, msgspec.json.encode(change.recipe).decode(), change.audit_entry) for change in changes]
+        arguments = {**column_arrays(rows, "skus", "recipes", "entries"), "actor": actor}
         with self._connection() as connection:
             connection.execute(_SQL["save"], arguments, prepare=False)
 

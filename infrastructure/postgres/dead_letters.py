@@ -21,7 +21,7 @@ from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
-from orderwright.infrastructure.postgres.database import Connection, Query
+from orderwright.infrastructure.postgres.database import Connection, Query, column_arrays
 from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
@@ -136,12 +136,8 @@ class PostgresDeadLetters:
 
     def store_encrypted_notes(self, notes: Mapping[int, Sealed]) -> None:
         """Replace notes with their encrypted versions, keyed by dead-letter ID."""
-        arguments = {
-            "ids": list(notes),
-            "owners": [note.owner for note in notes.values()],
-            "reasons": [note.text for note in notes.values()],
-        }
-        self._run(_SQL["store_encrypted_notes"], arguments)
+        rows = [(dead_letter_id, note.owner, note.text) for dead_letter_id, note in notes.items()]
+        self._run(_SQL["store_encrypted_notes"], column_arrays(rows, "ids", "owners", "reasons"))
 
     def unknown_orders(self, order_ids: Sequence[str]) -> Sequence[str]:
         """Return the order IDs that have no events."""
@@ -171,25 +167,16 @@ class PostgresDeadLetterTransaction(PostgresTransaction):
         return {dead_letter.id: dead_letter for dead_letter in _to_records(self._key_store, rows)}
 
     def resolve(self, notes: Sequence[port.Resolution]) -> None:
-        arguments = {
-            "ids": [note.dead_letter_id for note in notes],
-            "states": [note.state.value for note in notes],
-            "by": [note.by for note in notes],
-            **_note_columns(notes),
-        }
-        self.connection.execute(_SQL["resolve"], arguments)
+        rows = [(note.dead_letter_id, note.state.value, note.by, *_note_columns(note)) for note in notes]
+        self.connection.execute(_SQL["resolve"], column_arrays(rows, "ids", "states", "by", "noted_owners", "reasons"))
 
     def copy(self, original: port.DeadLetterRecord, body: bytes, sha256: str, note: port.Resolution) -> int:
         message_id = f"letter-{original.id}-{sha256[:8]}"
         key = _message_key(self._key_store, original.origin, message_id, sha256)
-        [owner], [reason] = _note_columns([note]).values()
+        owner, reason = _note_columns(note)
         arguments = {"original": original.id, "message_id": message_id, "size": len(body), "sha256": sha256}
-        arguments |= {
-            "by": note.by,
-            "noted_owner": owner,
-            "reason": reason,
-            **_encrypt_message(key, body, original.headers),
-        }
+        arguments |= {"by": note.by, "noted_owner": owner, "reason": reason}
+        arguments |= _encrypt_message(key, body, original.headers)
         [(added,)] = self.connection.execute(_SQL["copy"], arguments)
         return int(added)
 
@@ -208,13 +195,9 @@ def _encrypt_message(key: PersonKey | None, body: bytes, headers: Mapping[str, o
     return {"owner": key.owner, "body": key.encrypt_bytes(body), "headers": Jsonb(header_data)}
 
 
-def _note_columns(notes: Sequence[port.Resolution]) -> dict[str, list[Any]]:
-    """Return the key owners and texts of operator notes as column arrays."""
-    pairs = [
-        (note.reason.owner, note.reason.text) if isinstance(note.reason, Sealed) else (None, note.reason)
-        for note in notes
-    ]
-    return {"noted_owners": [owner for owner, _ in pairs], "reasons": [text for _, text in pairs]}
+def _note_columns(note: port.Resolution) -> tuple[str | None, str | None]:
+    """Return the key owner and the text of an operator's note."""
+    return (note.reason.owner, note.reason.text) if isinstance(note.reason, Sealed) else (None, note.reason)
 
 
 def _fragment(name: str) -> SQL:

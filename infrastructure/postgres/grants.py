@@ -164,10 +164,8 @@ def script(dsn: str, names: Mapping[str, str]) -> str:
     """Return the grants as an SQL script for an administrator to review and run."""
     with translate_errors(), connect(dsn) as connection:
         schema = _schema(connection)
-        statements = [
-            *_statements(connection, names),
-            *(_search_path(schema, name) for name in names.values()),
-        ]
+        search_paths = [_search_path(schema, name) for name in names.values()]
+        statements = [*_statements(connection, names), *search_paths]
         return "".join(f"{statement.as_string(connection)};\n" for statement in statements)
 
 
@@ -175,10 +173,8 @@ def _tables(connection: Connection) -> Mapping[str, tuple[str, str]]:
     """Return `TABLES` and the tables of custom projections."""
     if connection.execute("SELECT to_regclass('projection_versions')").fetchone() == (None,):
         return TABLES
-    return {
-        **{name: (_READ, _ALL) for (name,) in connection.execute(load("projection_versions")["live_tables"])},
-        **TABLES,
-    }
+    custom = {name: (_READ, _ALL) for (name,) in connection.execute(load("projection_versions")["live_tables"])}
+    return {**custom, **TABLES}
 
 
 def _schema(connection: Connection) -> str:

@@ -73,7 +73,7 @@ class LivenessLock:
             return False
         return not readable or self._connection.lock.locked()  # another thread is awaiting a response
 
-    def rows(self, statement: bytes, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
+    def rows(self, statement: bytes, arguments: dict[str, Any] | None = None) -> list[tuple[Any, ...]]:
         """Run one statement. Raises `StoreUnavailable`."""
         with translate_errors(), with_timeout(self._connection, self._timeout_s):
             return self._connection.execute(statement, arguments).fetchall()
@@ -98,7 +98,8 @@ class LivenessLock:
         """Register the owner, taking the lock before its row becomes visible. IDs are not reused after a restore."""
         can_lock = not is_pooled(self._connection)
         arguments = {"name": name, "beacon": can_lock, "migration": newest_migration(), "lease": lease}
-        self._detect_timeline_change()
+        if self.rows(_SQL["detect_timeline_change"]) == [(True,)]:
+            log.warning("the database timeline changed: a standby was promoted, or a backup restored")
         with translate_errors(), with_timeout(self._connection, self._timeout_s), self._connection.transaction():
             row = self._connection.execute(_SQL["register"], arguments).fetchone()
             if row is None:
@@ -109,11 +110,6 @@ class LivenessLock:
                     "its ID"
                 )
         return LeaseOwner(id=row[0], epoch=row[1])
-
-    def _detect_timeline_change(self) -> None:
-        with translate_errors(), with_timeout(self._connection, self._timeout_s):
-            if self._connection.execute(_SQL["detect_timeline_change"]).fetchone() == (True,):
-                log.warning("the database timeline changed: a standby was promoted, or a backup restored")
 
     def _try_lock(self, holder: int) -> bool:
         return self._connection.execute(_SQL["take_liveness_lock"], {"holder": holder}).fetchone() == (True,)

@@ -212,9 +212,9 @@ def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None
     deadline = time.monotonic() + timeout_s
     while connection.execute("SELECT pg_try_advisory_lock(%s)", [LOCK_KEY]).fetchone() != (True,):
         if time.monotonic() > deadline:
-            raise MigrationsBusy(
-                f"another migration has been running for {timeout_s:.0f} s: {_lock_holder(connection)}"
-            )
+            row = connection.execute(LOCK_HOLDER_QUERY, [LOCK_KEY]).fetchone()
+            holder = row[0] if row else "it has just ended"
+            raise MigrationsBusy(f"another migration has been running for {timeout_s:.0f} s: {holder}")
         time.sleep(0.1)
     try:
         yield
@@ -297,9 +297,10 @@ def _apply_with_retries(connection: Connection, migration: Migration, *, retry_f
             _apply(connection, migration)
         except psycopg.errors.LockNotAvailable as error:
             if time.monotonic() > deadline:
+                row = connection.execute(OLDEST_TRANSACTION_QUERY, []).fetchone()
+                blocker = row[0] if row else "no blocking transaction was found"
                 raise MigrationsBusy(
-                    f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; "
-                    f"{_oldest_transaction(connection)}"
+                    f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; {blocker}"
                 ) from error
             time.sleep(default_rng.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
         except psycopg.OperationalError as error:
@@ -338,13 +339,3 @@ def _open(dsn: str) -> Connection:
         return connection
     except psycopg.OperationalError as error:
         raise StoreUnavailable(f"the database does not answer: {error}") from error
-
-
-def _lock_holder(connection: Connection) -> str:
-    row = connection.execute(LOCK_HOLDER_QUERY, [LOCK_KEY]).fetchone()
-    return "it has just ended" if row is None else str(row[0])
-
-
-def _oldest_transaction(connection: Connection) -> str:
-    row = connection.execute(OLDEST_TRANSACTION_QUERY, []).fetchone()
-    return "no blocking transaction was found" if row is None else str(row[0])

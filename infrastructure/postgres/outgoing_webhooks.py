@@ -64,9 +64,8 @@ class PostgresOutgoingWebhooks:
         return int(self._query("count_pending", endpoint=endpoint)[0][0])
 
     def due(self, endpoint: int, limit: int, *, newest_first: bool) -> Sequence[port.Delivery]:
-        return [
-            port.Delivery(*row) for row in self._query("due", endpoint=endpoint, limit=limit, newest_first=newest_first)
-        ]
+        rows = self._query("due", endpoint=endpoint, limit=limit, newest_first=newest_first)
+        return [port.Delivery(*row) for row in rows]
 
     def record(self, attempts: Sequence[port.Attempt], guard: Guard) -> None:
         ids = [attempt.id for attempt in attempts]  # their range keeps the planner from scanning the whole history

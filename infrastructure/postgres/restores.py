@@ -90,9 +90,8 @@ class PostgresRestores:
 
 def _unchecked_calls(connection: Connection) -> dict[str, tuple[ListedCall, ...]]:
     calls: dict[str, tuple[ListedCall, ...]] = defaultdict(tuple)
-    for order_id, key, operation, reference, amount, currency, at in connection.execute(
-        _SQL["unchecked_calls"], prepare=False
-    ):
+    rows = connection.execute(_SQL["unchecked_calls"], prepare=False)
+    for order_id, key, operation, reference, amount, currency, at in rows:
         money = Money(amount=amount, currency=currency) if currency else None
         calls[order_id] += (ListedCall(key=key, operation=operation, reference=reference, amount=money, at=at),)
     return dict(calls)

@@ -15,7 +15,7 @@ import structlog
 from psycopg import errors as pg
 
 from orderwright.domain.stock import BookingEvent, Stock, StockEvent, StockExpected
-from orderwright.infrastructure.postgres.database import Connection, fetch_all, transaction
+from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all, transaction
 from orderwright.infrastructure.postgres.event_rows import Integers, Texts
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
@@ -36,11 +36,8 @@ class PostgresStock:
         return {stream: (stock_snapshot.decode(state), version) for stream, version, state in rows}
 
     def save_snapshots(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
-        columns = {
-            "streams": list(stocks),
-            "versions": [version for _, version in stocks.values()],
-            "states": [stock_snapshot.encode(stock).decode() for stock, _ in stocks.values()],
-        }
+        rows = [(stream, version, stock_snapshot.encode(stock).decode()) for stream, (stock, version) in stocks.items()]
+        columns = column_arrays(rows, "streams", "versions", "states")
         self._query_snapshots("save_snapshots", {**columns, "format": stock_snapshot.FORMAT})
 
     def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
@@ -91,7 +88,7 @@ class PostgresStock:
 
     def _look_up(self, name: str, pairs: Collection[tuple[str, object]]) -> list[tuple[Any, ...]]:
         """Run a query that takes one value for each of several streams."""
-        arguments = {"streams": [stream for stream, _ in pairs], "values": [value for _, value in pairs]}
+        arguments = column_arrays(pairs, "streams", "values")
         with self._connection() as connection, transaction(connection):
             connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
             return connection.execute(_SQL[name], arguments, binary=True, prepare=False).fetchall()

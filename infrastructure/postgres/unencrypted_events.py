@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Self
 
 from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.infrastructure.postgres.database import transaction, translate_errors
+from orderwright.infrastructure.postgres.database import column_arrays, transaction, translate_errors
 from orderwright.infrastructure.postgres.projections import versions
 from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.queries import load
@@ -81,15 +81,11 @@ class UnencryptedEvents:
 
     def replace(self, events: Sequence[StoredEvent], customers: Mapping[str, str]) -> None:
         """Replace events by position. `customers` maps order IDs to the pseudonyms to store in the read model."""
-        arguments = {
-            "positions": [event.position for event in events],
-            "schemas": [event.schema for event in events],
-            "data": [event.data for event in events],
-        }
+        rows = [(event.position, event.schema, event.data) for event in events]
         record = {"first": events[0].position, "last": events[-1].position, "events": len(events)}
         with translate_errors(), transaction(self._connection):
             self._connection.execute(_SQL["begin"])
-            self._connection.execute(_SQL["replace"], arguments)
+            self._connection.execute(_SQL["replace"], column_arrays(rows, "positions", "schemas", "data"))
             self._connection.execute(_SQL["rename"], {"orders": list(customers), "owners": list(customers.values())})
             for slot in versions.SCHEMAS:  # these copies still have the plain customer IDs
                 versions.discard(self._connection, _MODEL, slot)

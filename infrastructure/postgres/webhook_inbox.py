@@ -81,10 +81,7 @@ class PostgresWebhookInbox:
         return float(lag_s)
 
     def _update(self, name: str, webhook: WebhookEvent, error: str, **extra: Any) -> None:  # noqa: ANN401 - columns
-        arguments = {
-            "service": webhook.service,
-            "id": webhook.id,
-            "trouble": error[:_MAX_ERROR_LENGTH].replace("\0", ""),
-        }
+        storable_error = error[:_MAX_ERROR_LENGTH].replace("\0", "")
+        arguments = {"service": webhook.service, "id": webhook.id, "trouble": storable_error}
         with self._connection() as connection:
             connection.execute(_SQL[name], arguments | extra)

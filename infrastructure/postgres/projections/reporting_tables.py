@@ -14,6 +14,7 @@ from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderEdited, OrderPlaced
 from orderwright.domain.process import StepFailed
 from orderwright.domain.returns import status_after
+from orderwright.infrastructure.postgres.database import column_arrays
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
@@ -63,7 +64,7 @@ class Overview(Projection):
             if item.kind is OrderEdited
             for line in {*item.event.lines, *item.event.ordered_lines()}
         ]:
-            store.execute(_SQL["add_skus"], {"streams": [row[0] for row in added], "skus": [row[1] for row in added]})
+            store.execute(_SQL["add_skus"], column_arrays(added, "streams", "skus"))
         if decisions := [
             (envelope.position, envelope.at, actor, envelope.stream, envelope.kind.__name__)
             for envelope in events
@@ -89,11 +90,9 @@ class Overview(Projection):
                 if line.name or line.digital:
                     position = envelope.position if line.name else 0  # any name replaces an empty one
                     latest[line.sku] = max((position, line.name), latest.get(line.sku, (0, "")))
-        if skus := sorted(latest):  # a fixed order prevents deadlocks
-            positions = [latest[sku][0] for sku in skus]
-            store.execute(
-                _SAVE_NAMES, {"skus": skus, "names": [latest[sku][1] for sku in skus], "positions": positions}
-            )
+        if latest:
+            rows = [(sku, *latest[sku]) for sku in sorted(latest)]  # a fixed order prevents deadlocks
+            store.execute(_SAVE_NAMES, column_arrays(rows, "skus", "positions", "names"))
 
     @staticmethod
     def _count(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
