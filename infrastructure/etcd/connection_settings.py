@@ -6,7 +6,6 @@ from urllib.parse import urlsplit
 
 from orderwright.domain.errors import Misconfigured
 
-SCHEMES = {"etcd": "http", "etcds": "https"}
 DEFAULT_PORT = 2379
 INVALID_URL = "coordination_url: must be of the form etcd://host:port,host:port"
 
@@ -39,12 +38,12 @@ class EtcdConfig:
 def parse_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
     """Return the endpoints and whether to use TLS. Raises `Misconfigured` without the URL, which may hold secrets."""
     scheme, separator, rest = url.partition("://")
-    if not separator or scheme not in SCHEMES:
+    if not separator or scheme not in {"etcd", "etcds"}:
         raise Misconfigured("coordination_url: must begin with etcd:// or etcds://")
     endpoints = tuple(_endpoint(address) for address in rest.rstrip("/").split(","))
     if len(set(endpoints)) != len(endpoints):
         raise Misconfigured("coordination_url: lists the same etcd server twice; remove the duplicate")
-    return endpoints, SCHEMES[scheme] == "https"
+    return endpoints, scheme == "etcds"
 
 
 def _endpoint(address: str) -> Endpoint:

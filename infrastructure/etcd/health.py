@@ -12,7 +12,7 @@ from orderwright.application.ports.health_queries import ClusterStatus, MemberSt
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.connection_settings import EtcdConfig
-from orderwright.infrastructure.etcd.json_encoding import Json, int_field
+from orderwright.infrastructure.etcd.json_encoding import int_field
 from orderwright.infrastructure.etcd.transport import PermissionDenied
 
 MEMBER_TIMEOUT_S = 2.0
@@ -40,14 +40,11 @@ def _check_member(config: EtcdConfig) -> MemberStatus:
     address = str(config.endpoints[0])
     with closing(Etcd(config, deadline_s=MEMBER_TIMEOUT_S)) as client:
         try:
-            return _parse_status(address, client.status())
+            status = client.status()
         except PermissionDenied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.
             return MemberStatus(address=address, status_visible=False)
         except (StoreUnavailable, Misconfigured) as error:
             return MemberStatus(address=address, error=str(error))
-
-
-def _parse_status(address: str, status: Json) -> MemberStatus:
     leader = str(status.get("leader") or "")
     return MemberStatus(
         address=address,

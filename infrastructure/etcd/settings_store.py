@@ -51,7 +51,7 @@ class EtcdSettings:
         current = self._read_current()
         newest = self._newest(current)
         if newest.version != expected:
-            return self._by_request(request) or _raise_stale(expected, newest.version)
+            return self._earlier_result(request, expected, newest.version)
         return self._put(current, expected + 1, text, who=who, why=why, request=request)
 
     def restore(self, cached: Revision, *, who: str, why: str, request: str) -> Revision:
@@ -127,24 +127,20 @@ class EtcdSettings:
         )
         if result.succeeded:
             return Revision(version=version, values=json.loads(text))
-        return self._by_request(request) or _raise_stale(newest.version, self._newest(result).version)
+        return self._earlier_result(request, newest.version, self._newest(result).version)
 
-    def _by_request(self, request: str) -> Revision | None:
-        """Return the revision created by an earlier attempt of this request, if any."""
+    def _earlier_result(self, request: str, expected: int, current: int) -> Revision:
+        """Return the revision created by an earlier attempt of this request. Raises `StaleVersion` without one."""
         for request_entry in self._client.get(self._key_of_request(request)).entries:
             for entry in self._client.get(self._key_of(int(request_entry.value))).entries:
                 return _revision(_change(entry))
-        return None
+        raise StaleVersion(expected, current)
 
     def _key_of(self, version: int) -> str:
         return self._client.key("settings", "changes", f"{version:020}")
 
     def _key_of_request(self, request: str) -> str:
         return self._client.key("settings", "requests", request)
-
-
-def _raise_stale(expected: int, current: int) -> Revision:
-    raise StaleVersion(expected, current)
 
 
 def _change(entry: KeyValue) -> Change:

@@ -12,7 +12,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from itertools import count
-from typing import Any
 
 import urllib3
 from urllib3.exceptions import HTTPError, SSLError
@@ -131,7 +130,7 @@ class Transport:
         for _ in range(2):
             try:
                 self._authenticate()
-                return self._receive(self._send(endpoint, path, body, read_s=timeout_s), timeout_s)
+                return self._exchange(endpoint, path, body, timeout_s)
             except _StaleToken:
                 self._token = ""
         raise _MemberUnavailable("rejected a new authentication token")
@@ -142,9 +141,7 @@ class Transport:
             return
         body = {"name": user, "password": password}
         endpoint = self._config.endpoints[self._preferred]
-        reply = self._receive(
-            self._send(endpoint, "/v3/auth/authenticate", body, read_s=ATTEMPT_TIMEOUT_S), ATTEMPT_TIMEOUT_S
-        )
+        reply = self._exchange(endpoint, "/v3/auth/authenticate", body, ATTEMPT_TIMEOUT_S)
         self._token = str(reply.body.get("token", ""))
 
     def _send(self, endpoint: Endpoint, path: str, body: Json, *, read_s: float) -> urllib3.BaseHTTPResponse:
@@ -167,7 +164,8 @@ class Transport:
                 self._pools.pop(endpoint, None)  # reload the certificate files next time; they may have been renewed
             raise _member_error(error) from error
 
-    def _receive(self, response: urllib3.BaseHTTPResponse, timeout_s: float) -> Reply:
+    def _exchange(self, endpoint: Endpoint, path: str, request: Json, timeout_s: float) -> Reply:
+        response = self._send(endpoint, path, request, read_s=timeout_s)
         deadline = time.monotonic() + timeout_s
         parts: list[bytes] = []
         try:
@@ -219,9 +217,8 @@ class Transport:
 
     def _cluster_error(self, problems: dict[Endpoint, Exception], deadline_s: float) -> Exception:
         details = "; ".join(f"{endpoint}: {problem}" for endpoint, problem in problems.items()) or "no attempt made"
-        if len(problems) == len(self._config.endpoints) and all(
-            "CERTIFICATE_VERIFY" in str(p) for p in problems.values()
-        ):
+        has_tried_all = len(problems) == len(self._config.endpoints)
+        if has_tried_all and all("CERTIFICATE_VERIFY" in str(problem) for problem in problems.values()):
             return Misconfigured(
                 f"cannot verify etcd's certificates against the CA certificate in the `etcd_ca` setting: {details}"
             )
@@ -235,7 +232,7 @@ def _member_error(error: Exception) -> _MemberUnavailable:
     return kind(type(error).__name__)
 
 
-def _parse_object(line: bytes) -> dict[str, Any]:
+def _parse_object(line: bytes) -> Json:
     try:
         document = json.loads(line)
     except ValueError:
