@@ -224,7 +224,7 @@ def _check_moved_lines(draft: Draft, order: OrderSnapshot) -> OrderSnapshot:
 
 def _missing_from_shop(draft: Draft) -> SyncResult:
     """Hold the order instead of cancelling it, because a restore or a missing permission can also hide it."""
-    has_parcel_to_report = shipments.has_unreported(draft) and draft.last_read.status not in ENDED
+    has_parcel_to_report = shipments.unreported_parcels(draft) and draft.last_read.status not in ENDED
     if can_still_ship(draft.view) or has_parcel_to_report or refunds.unsettled_debt(draft.view) > 0:
         draft.conflict(ORDER_MISSING, once=True)
     return SyncResult(draft.view, draft.changes)
@@ -264,7 +264,7 @@ def _cancel_unshipped(draft: Draft, order: OrderSnapshot) -> None:
     if refusal:
         description = f"the order was {order.status} in the shop, but {refusal.reason}"
         draft.conflict(description, once=True, is_payment_in_doubt=True)
-    elif is_newly_cancelled and draft.shipped() and not shipments.has_unreported(draft):
+    elif is_newly_cancelled and draft.shipped() and not shipments.unreported_parcels(draft):
         draft.conflict("the order was cancelled in the shop after goods had shipped")
 
 

@@ -14,6 +14,7 @@ from orderwright.domain.process.shops.changes import can_still_ship
 
 ACTIVE = frozenset({"open", "completed"})
 """The statuses in which the shop accepts a report."""
+_MISMATCH = "parcel {} has shipped, but its contents differ from what the shop has left to ship or recorded for it"
 
 
 def staff_parcels(view: OrderView) -> dict[int, Fulfillment]:
@@ -41,7 +42,7 @@ def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool)
     if is_newly_completed and draft.unshipped() and not has_new_conflict:
         _follow_completion(draft)
     if is_first_read and order.status == "completed":  # the customer was told before the shop was connected
-        for number in _unreported(draft):
+        for number in unreported_parcels(draft):
             mark_reported(draft, number)
     shipment_ids = {shipment.id for shipment in order.shipments}
     draft.update_read(shipments=tuple(sorted(shipment_ids.union(draft.last_read.shipments))))
@@ -51,7 +52,7 @@ def follow_shipments(draft: Draft, order: OrderSnapshot, *, is_first_read: bool)
 
 def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
     """Return the first parcel to report. Turn what cannot be reported into a conflict."""
-    for number, parcel in _unreported(draft).items():
+    for number, parcel in unreported_parcels(draft).items():
         if order.status not in ACTIVE:
             status = order.reason or f"{order.status} in the shop"
             draft.conflict(f"parcel {number} has shipped, but the order is {status}", once=True)
@@ -61,7 +62,7 @@ def next_report(draft: Draft, order: OrderSnapshot) -> ParcelReport | None:
             remaining.subtract(shipment.units)
         units = draft.totals(parcel.units)
         if not units or units - remaining:  # the parcel has none of the shop's lines, or too many units
-            draft.conflict(_mismatch(number), once=True)
+            draft.conflict(_MISMATCH.format(number), once=True)
         units &= remaining
         if units:
             shipped = parcel.as_shipped()
@@ -84,20 +85,10 @@ def unreported_units(draft: Draft, order: OrderSnapshot) -> Counter[str]:
     last_read = draft.initial.process.shop.last_read
     if order.status != "open" and (last_read is None or last_read.status == "completed"):
         return Counter()  # assume that the shop knew of every parcel
-    return draft.totals(tuple(units for parcel in _unreported(draft).values() for units in parcel.units))
+    return draft.totals(tuple(units for parcel in unreported_parcels(draft).values() for units in parcel.units))
 
 
-def has_unreported(draft: Draft) -> bool:
-    return bool(_unreported(draft))
-
-
-def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
-    """Record that the shop has the parcel as `shipment`, or else that the parcel is not to be reported."""
-    tracking = _tracking(draft.view.fulfillments[number])
-    draft.record(ParcelReported(parcel=number, shipment=shipment, tracking=tracking, at=draft.context.now))
-
-
-def _unreported(draft: Draft) -> dict[int, Fulfillment]:
+def unreported_parcels(draft: Draft) -> dict[int, Fulfillment]:
     reported = {report.parcel for report in draft.view.process.shop.reports}
     return {
         number: parcel
@@ -106,21 +97,21 @@ def _unreported(draft: Draft) -> dict[int, Fulfillment]:
     }
 
 
+def mark_reported(draft: Draft, number: int, shipment: str = "") -> None:
+    """Record that the shop has the parcel as `shipment`, or else that the parcel is not to be reported."""
+    tracking = _tracking(draft.view.fulfillments[number])
+    draft.record(ParcelReported(parcel=number, shipment=shipment, tracking=tracking, at=draft.context.now))
+
+
 def _tracking(parcel: Fulfillment) -> str:
     shipped = parcel.as_shipped()
     return (shipped.tracking or "") if shipped.is_numbered and not parcel.is_pickup() else ""
 
 
-def _mismatch(number: int) -> str:
-    return (
-        f"parcel {number} has shipped, but its contents differ from what the shop has left to ship or recorded for it"
-    )
-
-
 def _match_parcels(draft: Draft, order: OrderSnapshot) -> None:
     """Pair parcels with unmatched shipments, exact pairs first. Parcels in one box share their tracking number."""
     for is_exact in (True, False):
-        for number, parcel in _unreported(draft).items():
+        for number, parcel in unreported_parcels(draft).items():
             used = {report.shipment for report in draft.view.process.shop.reports}
             unmatched = [shipment for shipment in order.shipments if shipment.id not in used]
             units = draft.totals(parcel.units)
@@ -129,7 +120,7 @@ def _match_parcels(draft: Draft, order: OrderSnapshot) -> None:
                 if _is_same(shipment, number, _tracking(parcel), units) and (has_same_units or not is_exact):
                     mark_reported(draft, number, shipment.id)
                     if not has_same_units:
-                        draft.conflict(_mismatch(number), once=True)
+                        draft.conflict(_MISMATCH.format(number), once=True)
                     break
 
 
@@ -158,7 +149,7 @@ def _new_shipments(draft: Draft, order: OrderSnapshot) -> list[Shipment]:
 
 def _follow_shipment(draft: Draft, shipment: Shipment, *, is_ours: bool) -> None:
     """Ship the one parcel that staff must have meant, or else report a conflict."""
-    fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not has_unreported(draft) else []
+    fitting = list(_fitting_parcels(draft, shipment)) if is_ours and not unreported_parcels(draft) else []
     whole = [(number, lines) for number, lines in fitting if lines is None]
     if len(whole) == 1 or len(fitting) == 1:
         number, lines = (whole or fitting)[0]
@@ -190,8 +181,8 @@ def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Ma
 def _follow_completion(draft: Draft) -> None:
     """Ship the order's only parcel if it is on the pick list. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
-        is_only_parcel = parcel.picking and draft.totals(parcel.units) == draft.to_ship() and not has_unreported(draft)
-        if is_only_parcel and not draft.view.order.holds:
+        is_only_parcel = draft.totals(parcel.units) == draft.to_ship() and not unreported_parcels(draft)
+        if parcel.picking and is_only_parcel and not draft.view.order.holds:
             refusal = draft.run(ShipParcel, parcel=number)
             if not refusal:
                 return

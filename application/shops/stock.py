@@ -142,17 +142,6 @@ class SaleableStock:
         return {sku: {name: book[stock_stream(name, sku)] for name in self.warehouses} for sku in skus}
 
 
-def shop_units(rows: Iterable[tuple[str, ShopOrderRow]], shop: str) -> tuple[Counter[str], Counter[str]]:
-    """Return all shops' reserved units that no order here covers, and the reserved units in this shop's figures."""
-    uncounted = Counter[str]()
-    included = Counter[str]()
-    for name, row in rows:
-        uncounted.update(row.uncounted)
-        if name == shop:
-            included.update(row.included)
-    return uncounted, included
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StockPublisher:
     name: str
@@ -196,7 +185,12 @@ class StockPublisher:
         self, products: Sequence[Product], rows: Iterable[tuple[str, ShopOrderRow]]
     ) -> Iterator[tuple[Product, int]]:
         """Yield each product whose figure in the shop is wrong, with the figure that the shop should have."""
-        uncounted, included = shop_units(rows, self.name)
+        uncounted = Counter[str]()  # all shops' reserved units that no order here covers
+        included = Counter[str]()  # the reserved units in this shop's figures
+        for name, row in rows:
+            uncounted.update(row.uncounted)
+            if name == self.name:
+                included.update(row.included)
         publishable = self.saleable.classify(products).publishable
         for product, on_sale in self.saleable.quantities(publishable, uncounted, self.settings.safety_stock):
             quantity = on_sale + included[product.sku]  # the shop subtracts these reserved units itself

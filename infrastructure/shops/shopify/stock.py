@@ -80,9 +80,8 @@ def products(client: Client, location: str) -> Iterator[Product]:
         for variant in page:
             item, is_on_sale = variant.inventory_item, variant.product.status in {"ACTIVE", "UNLISTED"}
             if is_on_sale and item.requires_shipping and not variant.requires_components:
-                quantity = (
-                    item.inventory_level.quantities[0].quantity if item.tracked and item.inventory_level else None
-                )
+                level = item.inventory_level if item.tracked else None
+                quantity = level.quantities[0].quantity if level else None
                 yield Product(
                     sku=(variant.sku or "").strip(), name=variant.display_name, quantity=quantity, raw=item.id
                 )

@@ -120,11 +120,9 @@ class Catalog:
                         for index, product in batch
                         if _quantity(current.get(product, {})) == quantities[index][0].quantity
                     }
-                    replies = (
-                        self._client.update(path, list(writes.values()), "manage_stock,stock_quantity")
-                        if writes
-                        else []
-                    )
+                    if not writes:
+                        continue
+                    replies = self._client.update(path, list(writes.values()), "manage_stock,stock_quantity")
                     for index, reply in zip(writes, replies, strict=True):
                         results[index] = _stock_result(reply, quantities[index][1])
                 except Poison as error:
