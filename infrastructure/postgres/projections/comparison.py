@@ -101,13 +101,9 @@ def diff(dsn: str, model: Projection, *, limit: int = 20) -> list[TableDiff]:
             if build.stop:
                 raise CommandRefused(
                     f"cannot compare the tables, because the rebuild failed at {build.stop.reason}; fix the "
-                    "projection's code and run "
-                    "`orderwright replay` again"
+                    "projection's code and run `orderwright replay` again"
                 )
-            return [
-                _diff_table(connection, name, build.live(name), (old, new), position=build.position, limit=limit)
-                for name in new.tables | old.tables
-            ]
+            return [_diff_table(connection, build, name, (old, new), limit) for name in new.tables | old.tables]
 
 
 def _verify(
@@ -145,22 +141,17 @@ def _unmatched_rows(connection: Connection, shadow: ShadowTables, limit: int) ->
 
 
 def _diff_table(
-    connection: Connection,
-    name: str,
-    live: Identifier,
-    both: tuple[versions.Version, versions.Version],
-    *,
-    position: int,
-    limit: int,
+    connection: Connection, build: ShadowTables, name: str, both: tuple[versions.Version, versions.Version], limit: int
 ) -> TableDiff:
     old, new = (version.tables.get(name, {"columns": {}, "key": []}) for version in both)
-    rebuilt = Identifier(shadow_tables.BUILD_SCHEMA, name)
-    statement = SQL(_DIFF_BY_KEY).format(live=_rows(live, old["key"]), new=_rows(rebuilt, new["key"]))
+    statement = SQL(_DIFF_BY_KEY).format(
+        live=_rows(build.live(name), old["key"]), new=_rows(build.copy(name), new["key"])
+    )
     arguments = {"ignored": list(old["columns"].keys() ^ new["columns"].keys()), "limit": limit}
     ((added, removed, changed, examples),) = connection.execute(statement, arguments)
     return TableDiff(
         table=name,
-        position=position,
+        position=build.position,
         added=added,
         removed=removed,
         changed=changed,

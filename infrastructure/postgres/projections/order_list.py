@@ -22,7 +22,6 @@ COMMON_PREFIX_THRESHOLD = 20_000
 RECENT_SCAN_LIMIT = 10_000
 """The number of newest orders that such a search scans."""
 
-
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}
 _LIVE_ITEMS = {name: SQL(load("attention")[name].decode()) for name in ("job_items", "unknown_skus")}
 _CONDITIONS: Mapping[str, SQL] = {

@@ -226,7 +226,8 @@ class _CatchUp:
                     self._record_stop(checkpoint.name, checkpoint.position + 1, reason)
             return reached
         self._resume_idle(runnable, mark)
-        limit = min([mark, *(checkpoint.barrier for checkpoint in runnable if checkpoint.barrier is not None)])
+        barriers = {checkpoint.name: checkpoint.barrier for checkpoint in runnable if checkpoint.barrier is not None}
+        limit = min([mark, *barriers.values()])
         in_order = sorted(runnable, key=attrgetter("position", "partition"))
         groups = [list(members) for _, members in groupby(in_order, attrgetter("position"))]
         merged: list[Checkpoint] = []
@@ -238,9 +239,7 @@ class _CatchUp:
                 moved = self._apply_page(merged, after, next_position)
                 reached |= moved
                 merged = [checkpoint for checkpoint in merged if moved[checkpoint.name] == next_position]
-        if any(
-            checkpoint.barrier is not None and reached[checkpoint.name] >= checkpoint.barrier for checkpoint in runnable
-        ):
+        if any(reached[name] >= barrier for name, barrier in barriers.items()):
             self.result.at_barrier.append(self.model.name)
         return reached
 
