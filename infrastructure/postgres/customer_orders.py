@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterator
 
 from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore
 
@@ -60,8 +59,7 @@ class CustomerOrders:
     def _head(self) -> int:
         """Wait for the appends in progress to finish, then return the head position."""
         deadline = time.monotonic() + _APPEND_TIMEOUT_S
-        with self._store.transaction() as transaction:
-            in_progress = _appenders(transaction.connection)
+        in_progress = self._appenders()
         while in_progress:
             if time.monotonic() > deadline:
                 raise StoreUnavailable(
@@ -69,10 +67,9 @@ class CustomerOrders:
                     "transaction in pg_stat_activity"
                 )
             time.sleep(_POLL_INTERVAL_S)
-            with self._store.transaction() as transaction:
-                in_progress &= _appenders(transaction.connection)
+            in_progress &= self._appenders()
         return self._store.head()
 
-
-def _appenders(connection: Connection) -> set[str]:
-    return {row[0] for row in connection.execute(_EVENTS["appenders"])}
+    def _appenders(self) -> set[str]:
+        with self._store.transaction() as transaction:
+            return {row[0] for row in transaction.connection.execute(_EVENTS["appenders"])}

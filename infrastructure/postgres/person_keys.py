@@ -10,7 +10,7 @@ from orderwright.application.concurrency.batches import batches
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.personal import MAX_NAME_HASHES, KeyRow
 from orderwright.domain.process import order_stream
-from orderwright.infrastructure.postgres.database import Connection, fetch_all
+from orderwright.infrastructure.postgres.database import Connection, column_arrays, fetch_all
 from orderwright.infrastructure.postgres.event_rows import Texts
 from orderwright.infrastructure.postgres.queries import load
 
@@ -113,13 +113,8 @@ class PostgresPersonKeys:
 
     def rewrap(self, former: Sequence[KeyRow], rows: Sequence[KeyRow]) -> int:
         """Store rewrapped keys, skipping any that were changed or destroyed concurrently."""
-        arguments = {
-            "owners": [row.owner for row in rows],
-            "wrapped": [row.wrapped for row in rows],
-            "masters": [row.master for row in rows],
-            "former": [row.wrapped for row in former],
-        }
-        return self._execute("rewrap", arguments)
+        columns = column_arrays([(row.owner, row.wrapped, row.master) for row in rows], "owners", "wrapped", "masters")
+        return self._execute("rewrap", {**columns, "former": [row.wrapped for row in former]})
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
