@@ -11,8 +11,13 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.engine.job_queue_repair import PAGE, read_views
 from orderwright.application.imports.order_conversion import ImportOptions
-from orderwright.application.intake import imported_orders
 from orderwright.application.intake.accept import Accepted, Intake, Refused
+from orderwright.application.intake.imported_orders import (
+    ImportedOrders,
+    ShopReference,
+    is_from_other_shop,
+    times_conflict,
+)
 from orderwright.application.orders.commands import AddComment
 from orderwright.application.ports.shop_store import ShopCursor, ShopOrderRow
 from orderwright.application.settings.shop_settings import ShopSettings
@@ -166,11 +171,11 @@ class ShopOrders:
     def _find_stored(self, orders: Sequence[OrderSnapshot]) -> dict[str, OrderView]:
         """Return, by the shop's ID, the stored order that each one was imported as or whose ID it would take."""
         numbers = {order.id: self._import_id(order).removeprefix(self._settings.id_prefix) for order in orders}
-        imported = imported_orders.ImportedOrders(self._handler.store, numbers.values(), self._options.zone)
+        imported = ImportedOrders(self._handler.store, numbers.values(), self._options.zone)
         ids = {}
         for order in orders:
             at = order.created_at.astimezone(UTC).replace(microsecond=0)
-            reference = imported_orders.ShopReference(
+            reference = ShopReference(
                 shop=order.exported.shop, number=numbers[order.id], shop_order_id=order.id, ordered_at=at
             )
             ids[order.id] = encode_id(imported.stored_id(self._import_id(order), reference))
@@ -181,11 +186,11 @@ class ShopOrders:
         """Connect a shop's order to the stored order that has its ID, unless that one came from elsewhere."""
         placed = view.placed
         read = view.process.shop.last_read
-        has_other_internal_id = imported_orders.is_from_other_shop(order.id, placed)
+        has_other_internal_id = is_from_other_shop(order.id, placed)
         if read and read.shop in self._other_shops and not has_other_internal_id:
             problem = f"was imported through the shop {read.shop}; move it back there" if order.status == "open" else ""
             return self._not_imported(row, order, problem=problem, why=f"imported through the shop {read.shop}")
-        is_other_order = has_other_internal_id or imported_orders.times_conflict(order.created_at, placed.ordered_at)
+        is_other_order = has_other_internal_id or times_conflict(order.created_at, placed.ordered_at)
         if placed.shop == order.exported.shop and not is_other_order:
             return self.update(replace(row, order_id=placed.order_id), order)
         problem = (

@@ -181,8 +181,8 @@ def _fitting_parcels(draft: Draft, shipment: Shipment) -> Iterator[tuple[int, Ma
 def _follow_completion(draft: Draft) -> None:
     """Ship the order's only parcel if it is on the pick list. With several, `completed` may mean only the first."""
     for number, parcel in staff_parcels(draft.view).items():
-        is_only_parcel = draft.totals(parcel.units) == draft.to_ship() and not unreported_parcels(draft)
-        if parcel.picking and is_only_parcel and not draft.view.order.holds:
+        has_all_units = parcel.picking and draft.totals(parcel.units) == draft.to_ship()
+        if has_all_units and not unreported_parcels(draft) and not draft.view.order.holds:
             refusal = draft.run(ShipParcel, parcel=number)
             if not refusal:
                 return

@@ -154,10 +154,10 @@ RETIRED_NAMES = frozenset({"order_timeline"})
 def read_models(names: Iterable[str | Projection] | None = None, custom: Iterable[Projection] = ()) -> list[Projection]:
     """Return the given projections, looking up those given by name. The default is all built-in and `custom` ones."""
     known = {**READ_MODELS, **{model.name: model for model in custom}}
-    return [known[name] if isinstance(name, str) else name for name in select(names, known)]
+    return [known[name] if isinstance(name, str) else name for name in select_names(names, known)]
 
 
-def select(names: Iterable[T] | None, known: Collection[str]) -> list[T | str]:
+def select_names(names: Iterable[T] | None, known: Collection[str]) -> list[T | str]:
     """Return the distinct `names`, or else all `known` ones, without the retired ones. Raises `Misconfigured`."""
     selected = [name for name in dict.fromkeys(known if names is None else names) if name not in RETIRED_NAMES]
     for name in selected:

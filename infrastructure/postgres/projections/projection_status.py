@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from orderwright.application.projections.query_interface import ProjectionStatus
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, translate_errors
-from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, select
+from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS, select_names
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
 
@@ -47,7 +47,7 @@ def wait_for_position(
 
 def _select(connection: Connection, names: Iterable[str] | None, configured: Iterable[str]) -> list[str]:
     known = dict.fromkeys([*READ_MODELS, *(name for (name,) in connection.execute(_SQL["models"])), *configured])
-    return select(names, known)
+    return select_names(names, known)
 
 
 def _status(connection: Connection, names: list[str]) -> list[ProjectionStatus]:
