@@ -159,7 +159,8 @@ def read_models(names: Iterable[str | Projection] | None = None, custom: Iterabl
 
 def select_names(names: Iterable[T] | None, known: Collection[str]) -> list[T | str]:
     """Return the distinct `names`, or else all `known` ones, without the retired ones. Raises `Misconfigured`."""
-    selected = [name for name in dict.fromkeys(known if names is None else names) if name not in RETIRED_NAMES]
+    wanted: Iterable[T | str] = known if names is None else names
+    selected = [name for name in dict.fromkeys(wanted) if name not in RETIRED_NAMES]
     for name in selected:
         if isinstance(name, str) and name not in known:
             raise Misconfigured(

@@ -17,8 +17,8 @@ from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
 from orderwright.infrastructure.postgres.health_queries import HealthQueries
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
-from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
+from orderwright.infrastructure.postgres.projections.versions import install
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.projector.replay import replay
 from tests.kit.event_histories import generate_history, store_events

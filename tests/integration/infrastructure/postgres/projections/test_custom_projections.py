@@ -20,8 +20,8 @@ from orderwright.infrastructure.postgres.projections import (
 )
 from orderwright.infrastructure.postgres.projections.builtin_projections import READ_MODELS
 from orderwright.infrastructure.postgres.projections.comparison import diff
-from orderwright.infrastructure.postgres.projections.install import install
 from orderwright.infrastructure.postgres.projections.rebuild import rollback
+from orderwright.infrastructure.postgres.projections.versions import install
 from orderwright.testing import make_event
 from orderwright.workers.projector.replay import replay
 from tests.kit.docs.command_runner import command_runner
