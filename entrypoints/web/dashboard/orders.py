@@ -57,10 +57,9 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
 )
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
-from orderwright.entrypoints.web.dashboard.order_story import tell_story
+from orderwright.entrypoints.web.dashboard.order_history import tell_story, timeline
 from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.entrypoints.web.dashboard.timeline import timeline
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, Route, ViewResult, action_routes
 
 MAX_DEAD_LETTERS = 10

@@ -21,7 +21,7 @@ from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarde
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.returns import ReturnLabelRequested
 from orderwright.domain.values import Money
-from orderwright.entrypoints.web.dashboard import order_story
+from orderwright.entrypoints.web.dashboard import order_history
 from orderwright.infrastructure.serialization.codec import decode
 from tests.kit.golden_events import golden
 from tests.kit.orders import CUPS, LATER, NOON, POT
@@ -64,7 +64,7 @@ def do(shop, command, actor="web:ada"):
 
 def story(shop, history=None):
     history = history or sorted(shop.store.read_orders(["o1"]), key=lambda recorded: recorded.position)
-    sentences = order_story.tell_story(shop.view("o1"), history, BERLIN, shop.handler.policy.unheard_of)
+    sentences = order_history.tell_story(shop.view("o1"), history, BERLIN, shop.handler.policy.unheard_of)
     return [f"{sentence.actor} {sentence.text}." for sentence in sentences]
 
 
@@ -104,7 +104,7 @@ def test_a_relabeled_parcel_counts_as_delivered_by_the_carrier_until_a_worker_ma
     assert parcel.created.sender == "person"
     timeout = shop.handler.policy.unheard_of
     deliveries = [parcels.Delivered(at=NOON + timeout * share) for share in (0.99, 1)]
-    assert [order_story._may_be_assumed(event, parcel, timeout) for event in deliveries] == [False, True]
+    assert [order_history._may_be_assumed(event, parcel, timeout) for event in deliveries] == [False, True]
 
 
 def test_holds_edits_and_cancellations_name_their_actor_and_use_the_shops_time_zone(shop):
@@ -162,7 +162,7 @@ def test_a_checkout_payment_is_told_once(shop):
 
 def test_every_event_type_is_told_or_deliberately_silent():
     silent = " ".join(SILENT.values()).split()
-    with_sentence = {key.partition(".")[0] for key in order_story._SUBJECTS}
+    with_sentence = {key.partition(".")[0] for key in order_history._SUBJECTS}
     assert sorted([*silent, *with_sentence]) == sorted(TYPES)
 
 
@@ -171,7 +171,7 @@ def test_every_stored_example_is_told_without_codes_or_utc(shop):
         name, schema = key.split("/")
         if name in TYPES:
             sentences = told(shop, decode(name, int(schema), json.dumps(data)))
-            assert sentences or name not in order_story._SUBJECTS, key
+            assert sentences or name not in order_history._SUBJECTS, key
             assert not re.search(
                 r"UTC|[a-z]_[a-z]|ship-|web:|cli:|None|[{*]|\(\)|  ", " ".join(sentences).replace("{blue} *", "")
             ), sentences

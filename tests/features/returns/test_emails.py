@@ -10,7 +10,7 @@ from orderwright import commands as c
 from orderwright.domain.outside import Pending, Refused
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address
-from orderwright.entrypoints.web.dashboard.timeline import timeline
+from orderwright.entrypoints.web.dashboard.order_history import timeline
 from tests.kit.emails import html_of, mail_server_of, text_of
 
 HOME = Address(name="Test Customer", street="Weg 2", postal_code="53111", city="Bonn", country="DE")

@@ -1,7 +1,9 @@
-"""The story of an order: one sentence with an actor for each event that matters to staff.
+"""The history on an order's page, in two forms: the story and the timeline.
 
-The story leaves out requests, plans and bookkeeping, and contains no personal data or notes. The words are in
-`templates/order_story.toml`.
+The story has one sentence with an actor for each event that matters to staff. It leaves out requests, plans and
+bookkeeping, and contains no personal data or notes. Its words are in `templates/order_story.toml`.
+
+The timeline has one row for every event.
 """
 
 import tomllib
@@ -15,32 +17,43 @@ from typing import Any, NamedTuple
 
 from msgspec import structs
 
+from orderwright.application.orders.order_detail import OrderDetail, OrderEvent
 from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.display_formatting import format_duration
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import returns
 from orderwright.domain.custom_steps.events import CustomStepReturned
-from orderwright.domain.event_summary_formatting import format_parcel
+from orderwright.domain.event_summary_formatting import format_parcel, format_time
 from orderwright.domain.fulfillment.events import COLLECTED
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.outside_text import is_code
 from orderwright.domain.payment.surcharge import edit_of
-from orderwright.domain.process import OrderView
-from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepSucceeded
-from orderwright.domain.process.core.jobs import JobKey
+from orderwright.domain.process import CommentAdded, OrderView
+from orderwright.domain.process.core.events import RecoveryChecked, StepDiscarded, StepEvent, StepFailed, StepSucceeded
+from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.manual_responses import MANUAL
 from orderwright.domain.process.core.shop_connection import ShopConflictDetected, ShopOrderRead
 from orderwright.domain.process.steps.definitions import describe_job
 from orderwright.domain.streams import parse_stream
-from orderwright.domain.values import Money
+from orderwright.domain.values import Money, format_money
 from orderwright.entrypoints.web.dashboard import formatting
-from orderwright.entrypoints.web.dashboard.display_text import actor_name, email_description, status
+from orderwright.entrypoints.web.dashboard.display_text import actor_name, email_description, sentence, status
 
 _SENTENCES = tomllib.loads(files(__package__).joinpath("templates", "order_story.toml").read_text("utf-8"))
 _SUBJECTS = {key: subject for subject, sentences in _SENTENCES.items() for key in sentences}
 _THIRD_PARTIES = {"the payment provider", "the carrier", "the warehouse"}  # staff can also record what they did
 _WORDS = {"other": "", "OTHER": "", "elsewhere": "paid elsewhere"}
+
+_CALL_EVENTS = (
+    *(payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted),
+    *(parcels.LabelStarted, parcels.StandDownStarted, parcels.HandOverStarted, parcels.LabelRefundStarted),
+    *(payments.OutcomeUnknown, payments.OperationNotDone, parcels.CallNotDone),
+    *(returns.ReturnLabelCallStarted, returns.ReturnLabelCallNotDone),
+)
+"""The events whose summary quotes an idempotency key."""
+_EMAIL_SENT = "Email sent"
 
 
 class Sentence(NamedTuple):
@@ -56,6 +69,37 @@ def tell_story(view: OrderView, history: Sequence[RecordedEvent], zone: tzinfo, 
         lines += edit.request.ordered_lines()
     names = {line.sku: line.name for line in lines if line.name}
     return list(_Story(view=view, zone=zone, names=names, timeout=timeout).tell(history))
+
+
+class Row(NamedTuple):
+    """`duration` is "took ..." if the event ends an external call, and otherwise the time since the previous event."""
+
+    event: OrderEvent
+    title: str
+    description: str
+    duration: str
+
+
+def timeline(order: OrderDetail) -> Iterator[Row]:
+    """Yield one row per event, oldest first. A request and its result share an idempotency key."""
+    started: dict[str, datetime] = {}
+    emails: set[str] = set()  # the IDs of the commands that sent one
+    previous = order.events[0].recorded.recorded_at
+    for event in order.events:
+        at, key = event.recorded.recorded_at, event.data.get("key", "")
+        if key in started:
+            duration = f"took {_format_elapsed(at - started.pop(key))}"
+        else:
+            duration = f"+{_format_elapsed(at - previous)}" if at - previous >= timedelta(milliseconds=1) else ""
+        if key and event.type.endswith("Started"):
+            started[key] = at
+        previous = at
+        title, description = _describe(order.view, event)
+        if title == _EMAIL_SENT:
+            if event.recorded.meta.command_id in emails:
+                title = "Included in the label's email"
+            emails.add(event.recorded.meta.command_id)
+        yield Row(event, title, description, duration)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -204,7 +248,7 @@ def _departure(event: parcels.HandedOver, parcel: parcels.Fulfillment, *, is_rec
 
 def _is_carried(parcel: parcels.Fulfillment) -> bool:
     """Return false for a store pickup or a download, which is delivered when it leaves."""
-    return bool(parcel.created and parcel.created.warehouse) and not parcel.is_pickup()
+    return bool(parcel.warehouse()) and not parcel.is_pickup()
 
 
 def _may_be_assumed(delivery: parcels.Delivered, parcel: parcels.Fulfillment, timeout: timedelta) -> bool:
@@ -228,3 +272,58 @@ def _person(recorded: RecordedEvent) -> str:
 def _words(code: str) -> str:
     """Write a code in words. Leave out a service's free text, which may be personal data."""
     return _WORDS.get(code, status(code)) if is_code(code) else ""
+
+
+def _format_elapsed(duration: timedelta) -> str:
+    seconds = duration.total_seconds()
+    if seconds < 1:
+        return f"{seconds * 1000:.0f} ms"
+    return f"{seconds:.1f} s" if seconds < 60 else format_duration(seconds)
+
+
+def _describe(view: OrderView, entry: OrderEvent) -> tuple[str, str]:
+    """Return the title and the description, without the keys and internal IDs that the event's data shows."""
+    event, title, text = entry.recorded.event, sentence(entry.type), entry.summary
+    if isinstance(event, StepEvent):
+        return _describe_step(view, event, title)
+    if isinstance(event, CommentAdded):
+        return title, f"by {event.by}"
+    if isinstance(event, orders.HoldPlaced | orders.HoldReleased):
+        return title, _describe_hold(event)
+    if isinstance(event, _CALL_EVENTS):
+        return title, _describe_call(event)
+    return title, "" if text == title.lower() else text
+
+
+def _describe_hold(event: orders.HoldPlaced | orders.HoldReleased) -> str:
+    hold = f"{event.name} ({status(event.reason)})" if event.name else status(event.reason)
+    if isinstance(event, orders.HoldReleased):
+        return f"{hold} released"
+    if event.until:
+        hold += f" until {format_time(event.until)}"
+    return f"{hold}: {event.rule_reason}" if event.rule_reason else hold
+
+
+def _describe_call(event: object) -> str:
+    edit = edit_of(event)
+    details = [f"second payment for edit {edit}"] if edit else []
+    match event:
+        case payments.AuthorizationStarted() | payments.CaptureStarted() | payments.RefundStarted():
+            details.append(format_money(event.amount))
+        case payments.OutcomeUnknown() | payments.OperationNotDone():
+            details.append(event.operation)
+        case returns.ReturnLabelCallStarted():
+            details.append(f"{event.operation} the label for return {event.number}")
+        case _:
+            pass
+    return ": ".join(details)
+
+
+def _describe_step(view: OrderView, event: StepEvent, title: str) -> tuple[str, str]:
+    if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
+        email, code = email_description(event.part, event.ordinal), event.unsent_reason()
+        return ("Email not sent", f"{email} ({status(code)})") if code else (_EMAIL_SENT, email)
+    if isinstance(event, StepSucceeded) and event.step is Step.DELIVER:
+        return "Label not scanned", event.summary()
+    job = describe_job(view, JobKey(view.order_id, event.step, event.part, event.ordinal))
+    return title, f"could not {job}" if isinstance(event, StepFailed) else job
