@@ -43,6 +43,7 @@ from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
 from orderwright.domain.values import Address, by_line
+from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
 from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
@@ -56,7 +57,6 @@ from orderwright.entrypoints.web.dashboard.form_parsing import (
     whole_number,
 )
 from orderwright.entrypoints.web.dashboard.formatting import money
-from orderwright.entrypoints.web.dashboard.order_actions import cancellable_units, order_actions
 from orderwright.entrypoints.web.dashboard.order_history import tell_story, timeline
 from orderwright.entrypoints.web.dashboard.products import with_names
 from orderwright.entrypoints.web.dashboard.roles import Role
