@@ -57,9 +57,13 @@ def web(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks, metrics or the customer's page."""
     require_web_extra()
-    from orderwright.entrypoints.web.process_group import STARTUP_KEY_VARIABLE, WebProcessGroup
     from orderwright.entrypoints.web.server import Address
-    from orderwright.entrypoints.web.web_process import MOUNT_FACTORIES, build_web_process
+    from orderwright.entrypoints.web.web_process import (
+        MOUNT_FACTORIES,
+        STARTUP_KEY_VARIABLE,
+        WebProcessGroup,
+        build_web_process,
+    )
 
     available = {canonical_name(name): name for name in MOUNT_FACTORIES}
     listed = ",".join(components)

@@ -1,14 +1,20 @@
 """The web server process, which serves the HTTP API, the dashboard, incoming webhooks, metrics or the customer's page.
 
 The `--serve` option selects which of these parts the process loads and serves.
+
+With `--workers N`, further server processes accept connections on the first process's socket. The first process serves
+requests itself, restarts the others if they exit, and stops them with itself.
 """
 
+import os
+import sys
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from threading import Event, Thread
 from typing import NamedTuple, Protocol
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
+import structlog
 from werkzeug.middleware.dispatcher import DispatcherMiddleware
 from werkzeug.wrappers import Request, Response
 
@@ -18,6 +24,7 @@ from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.supervisor import Child, Supervisor
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
@@ -27,6 +34,11 @@ WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never boun
 METRICS_PATH = "/metrics"
 INTERVAL_S = 0.5
 TIMEOUT_S = 3.0
+
+log = structlog.get_logger()
+
+STARTUP_KEY_VARIABLE = "ORDERWRIGHT_INHERITED_STARTUP_KEY"
+EXIT_S = 3.0  # for a child to exit after its requests have finished
 
 
 class DatabaseCheck:
@@ -99,46 +111,6 @@ class Mount(NamedTuple):
     startup_path: Callable[[], str] | None = None
     max_body_bytes: int = MAX_BODY_BYTES
     batched_paths: Sequence[str] = ()
-
-
-def _api(runtime: Runtime) -> Mount:
-    from orderwright.entrypoints.web.api.app import ApiApplication
-
-    limit = MAX_REQUEST_BYTES + 1  # it is exclusive
-    return Mount("/api", ApiApplication(runtime), max_body_bytes=limit, batched_paths=[f"{BASE_PATH}/orders"])
-
-
-def _metrics(runtime: Runtime) -> Mount:
-    from orderwright.entrypoints.bootstrap.web import metrics_application
-
-    return Mount(METRICS_PATH, metrics_application(runtime))
-
-
-def _webhooks(runtime: Runtime) -> Mount:
-    application, processor = create_webhooks(runtime)
-    # A shop's webhook contains the whole order, and WooCommerce disables a webhook that is refused repeatedly.
-    limit = MAX_REQUEST_BYTES + 1 if runtime.settings.shops else MAX_BODY_BYTES
-    return Mount("/webhooks", application, processor, max_body_bytes=limit)
-
-
-def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:
-    dashboard = application(runtime, startup_key)
-    return Mount("", dashboard, startup_path=dashboard.startup_path)
-
-
-def _customer(runtime: Runtime) -> Mount:
-    from orderwright.entrypoints.web.customer.app import MAX_FORM_BYTES, CustomerApplication
-
-    return Mount("", CustomerApplication(runtime), max_body_bytes=MAX_FORM_BYTES)
-
-
-MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
-    "webhooks": _webhooks,
-    "dashboard": _dashboard,
-    "api": _api,
-    "metrics": _metrics,
-    "customer": _customer,
-}
 
 
 class WebProcess:
@@ -230,6 +202,70 @@ def build_web_process(
     )
 
 
+class WebProcessGroup:
+    """Runs `first` and `size - 1` copies of this command. All accept the dashboard's `startup_key`."""
+
+    def __init__(self, first: WebProcess, size: int, *, startup_key: str, grace_s: float) -> None:
+        self._first, self._size, self._socket = first, size, first.share_socket()
+        environment = {**os.environ, STARTUP_KEY_VARIABLE: startup_key}
+        self._children = Supervisor(environment, notify=log.warning, grace_s=grace_s + EXIT_S)
+        self._children_finished = False
+        self._closing = Thread(target=self._close_children, name="web-children", daemon=True)
+
+    def run(self) -> bool:
+        for number in range(2, self._size + 1):
+            arguments = [*sys.argv[1:], "--child", str(number), str(self._socket)]
+            self._children.start(Child(name=f"web-{number}", arguments=arguments, descriptors=[self._socket]))
+        self._closing.start()
+        try:
+            finished = self._first.run()
+        finally:
+            self.stop()
+            self._closing.join()
+        return finished and self._children_finished
+
+    def stop(self) -> None:
+        self._first.stop()
+
+    def _close_children(self) -> None:
+        """Drain the children together with the first process. New connections fail once all have closed the socket."""
+        self._first.stopping.wait()
+        self._children.stop_restarting()
+        os.close(self._socket)
+        self._children_finished = self._children.close()
+
+
+def _api(runtime: Runtime) -> Mount:
+    from orderwright.entrypoints.web.api.app import ApiApplication
+
+    limit = MAX_REQUEST_BYTES + 1  # it is exclusive
+    return Mount("/api", ApiApplication(runtime), max_body_bytes=limit, batched_paths=[f"{BASE_PATH}/orders"])
+
+
+def _metrics(runtime: Runtime) -> Mount:
+    from orderwright.entrypoints.bootstrap.web import metrics_application
+
+    return Mount(METRICS_PATH, metrics_application(runtime))
+
+
+def _webhooks(runtime: Runtime) -> Mount:
+    application, processor = create_webhooks(runtime)
+    # A shop's webhook contains the whole order, and WooCommerce disables a webhook that is refused repeatedly.
+    limit = MAX_REQUEST_BYTES + 1 if runtime.settings.shops else MAX_BODY_BYTES
+    return Mount("/webhooks", application, processor, max_body_bytes=limit)
+
+
+def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:
+    dashboard = application(runtime, startup_key)
+    return Mount("", dashboard, startup_path=dashboard.startup_path)
+
+
+def _customer(runtime: Runtime) -> Mount:
+    from orderwright.entrypoints.web.customer.app import MAX_FORM_BYTES, CustomerApplication
+
+    return Mount("", CustomerApplication(runtime), max_body_bytes=MAX_FORM_BYTES)
+
+
 def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> WSGIApplication:
     by_prefix = {mount.prefix: mount.application for mount in mounts}
     default = by_prefix.pop("", Response("not found\n", 404))
@@ -251,3 +287,12 @@ def _health(is_ready: Callable[[], bool]) -> WSGIApplication:
     """Create the readiness endpoint. It does no I/O, so probes can call it at any rate."""
     ready, not_ready = Response("ok\n"), Response("not ready\n", 503, {"Retry-After": str(RETRY_AFTER_S)})
     return Request.application(lambda _request: ready if is_ready() else not_ready)
+
+
+MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {
+    "webhooks": _webhooks,
+    "dashboard": _dashboard,
+    "api": _api,
+    "metrics": _metrics,
+    "customer": _customer,
+}
