@@ -13,8 +13,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Refused
 from orderwright.application.submission import Refusal
-from orderwright.entrypoints.client.order_producer import OrderProducer
-from orderwright.entrypoints.client.order_producer_transports import BrokerTransport
+from orderwright.entrypoints.client.order_producer import BrokerTransport, OrderProducer
 from tests.kit.corpus import document
 from tests.kit.paths import ROOT
 from tests.kit.program import Program

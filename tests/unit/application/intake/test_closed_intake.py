@@ -11,7 +11,7 @@ from orderwright.application.intake.submit_file import submit_lines
 from orderwright.application.intake.submit_report import UNREACHABLE, exit_code
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import IntakeClosed
-from orderwright.entrypoints.client.order_producer_transports import DatabaseTransport
+from orderwright.entrypoints.client.order_producer import DatabaseTransport
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, IntakeConsumer

@@ -5,7 +5,7 @@ import runpy
 import pytest
 
 from orderwright.entrypoints.client import order_producer
-from orderwright.entrypoints.client.order_producer_transports import DatabaseTransport
+from orderwright.entrypoints.client.order_producer import DatabaseTransport
 from tests.kit.intake_fakes import FaultyStore, new_intake
 from tests.kit.paths import ROOT
 

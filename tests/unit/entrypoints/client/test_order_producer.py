@@ -1,9 +1,13 @@
-"""`OrderProducer` batches orders by count and size."""
+"""`OrderProducer` batches orders by count and size, and opens its transport."""
 
 from collections.abc import Sequence
 
+import pytest
+
 from orderwright.application.intake.accept import Accepted, Outcome, Refused
-from orderwright.entrypoints.client.order_producer import OrderProducer
+from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap import Runtime, processes
+from orderwright.entrypoints.client.order_producer import OrderProducer, open_transport
 from tests.kit.corpus import document, encoded
 
 
@@ -34,3 +38,19 @@ def test_small_orders_are_sent_in_batches_of_100() -> None:
     transport = RecordingTransport()
     assert len(list(OrderProducer(transport).submit_many([encoded(document())] * 250))) == 250
     assert transport.batch_sizes == [100, 100, 50]
+
+
+def test_runtime_is_closed_if_the_transport_fails_to_open(monkeypatch: pytest.MonkeyPatch) -> None:
+    closed = list[Runtime]()
+
+    def fail(runtime: Runtime, actor: str) -> None:
+        raise Misconfigured("the database is not durable")
+
+    def record_close(runtime: Runtime) -> None:
+        closed.append(runtime)
+
+    monkeypatch.setattr(processes, "intake", fail)
+    monkeypatch.setattr(Runtime, "close", record_close)
+    with pytest.raises(Misconfigured):
+        open_transport("postgresql://127.0.0.1/shop")
+    assert len(closed) == 1

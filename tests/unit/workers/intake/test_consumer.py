@@ -16,8 +16,7 @@ from orderwright.application.intake.reply_codec import decode_outcome, encode_ou
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.submission import OrderSubmission, Refusal
 from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUnavailable
-from orderwright.entrypoints.client.order_producer import OrderProducer
-from orderwright.entrypoints.client.order_producer_transports import BrokerTransport, DatabaseTransport
+from orderwright.entrypoints.client.order_producer import BrokerTransport, DatabaseTransport, OrderProducer
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.memory_connection import QueueRegistry
 from orderwright.infrastructure.messaging.settings import BrokerSettings
