@@ -57,15 +57,10 @@ def web(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Run the web server for the HTTP API, the admin dashboard, incoming webhooks, metrics or the customer's page."""
     require_web_extra()
+    from orderwright.entrypoints.web import web_process
     from orderwright.entrypoints.web.server import Address
-    from orderwright.entrypoints.web.web_process import (
-        MOUNT_FACTORIES,
-        STARTUP_KEY_VARIABLE,
-        WebProcessGroup,
-        build_web_process,
-    )
 
-    available = {canonical_name(name): name for name in MOUNT_FACTORIES}
+    available = {canonical_name(name): name for name in web_process.MOUNT_FACTORIES}
     listed = ",".join(components)
     requested = dict.fromkeys(canonical_name(name.strip()) for name in listed.split(",") if name.strip())
     if not requested or requested.keys() - available.keys():
@@ -73,13 +68,13 @@ def web(  # noqa: PLR0913 - one parameter per option
     names = [available[name] for name in requested]
     if child:
         address = Address(host=host, port=port, descriptor=child[1])
-        key = os.environ[STARTUP_KEY_VARIABLE]
+        key = os.environ[web_process.STARTUP_KEY_VARIABLE]
     else:
         address = Address(host=host, port=port, port_file=port_file)
         key = secrets.token_urlsafe(16)
 
     def create_process(runtime: "Runtime", heartbeat: "HeartbeatPort") -> BackgroundProcess:
-        process = build_web_process(runtime, names, address, heartbeat=heartbeat, startup_key=key)
+        process = web_process.build_web_process(runtime, names, address, heartbeat=heartbeat, startup_key=key)
         if "api" in names:
             tune_gc()  # for large batches of orders
         if child:
@@ -87,7 +82,7 @@ def web(  # noqa: PLR0913 - one parameter per option
         print_addresses(cli, process, names, host=host)
         if workers == 1:
             return process
-        return WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
+        return web_process.WebProcessGroup(process, workers, startup_key=key, grace_s=runtime.settings.grace_s)
 
     return serve(cli, "web", create_process, child=child[0] if child else 0)
 

@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
 BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000
-
 BROKER_SCHEMES = ("amqp", "amqps", "pgmq")
 
 

@@ -25,18 +25,16 @@ from orderwright.application.diagnostics.trace_context import use_traceparent
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.supervisor import Child, Supervisor
-from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.incoming_webhooks import create_webhooks
 from orderwright.entrypoints.web.legacy_urls import PATH_PREFIXES
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, RETRY_AFTER_S, Address, Server
+
+log = structlog.get_logger()
 
 WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 METRICS_PATH = "/metrics"
 INTERVAL_S = 0.5
 TIMEOUT_S = 3.0
-
-log = structlog.get_logger()
-
 STARTUP_KEY_VARIABLE = "ORDERWRIGHT_INHERITED_STARTUP_KEY"
 EXIT_S = 3.0  # for a child to exit after its requests have finished
 
@@ -256,7 +254,9 @@ def _webhooks(runtime: Runtime) -> Mount:
 
 
 def _dashboard(runtime: Runtime, startup_key: str = "") -> Mount:
-    dashboard = application(runtime, startup_key)
+    from orderwright.entrypoints.web.dashboard.app import Dashboard
+
+    dashboard = Dashboard(runtime, startup_key)
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 

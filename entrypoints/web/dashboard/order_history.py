@@ -45,7 +45,6 @@ _SENTENCES = tomllib.loads(files(__package__).joinpath("templates", "order_story
 _SUBJECTS = {key: subject for subject, sentences in _SENTENCES.items() for key in sentences}
 _THIRD_PARTIES = {"the payment provider", "the carrier", "the warehouse"}  # staff can also record what they did
 _WORDS = {"other": "", "OTHER": "", "elsewhere": "paid elsewhere"}
-
 _CALL_EVENTS = (
     *(payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted),
     *(parcels.LabelStarted, parcels.StandDownStarted, parcels.HandOverStarted, parcels.LabelRefundStarted),

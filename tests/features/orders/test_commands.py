@@ -17,7 +17,7 @@ from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.command_decorator import Cli
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
 from tests.kit.web.browser import Browser
@@ -147,7 +147,7 @@ SCENARIOS = {
 def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, database, runtime, cli, scenario):
     stage, arguments, (path, form), command, audited, effect = SCENARIOS[scenario]
     prepare(shop, stage, "o1", "o2", "o3")
-    desk, pages = OrderDesk(runtime, by="shop"), application(runtime)
+    desk, pages = OrderDesk(runtime, by="shop"), Dashboard(runtime)
     browser = Browser(pages).open_startup_link(pages)
     start, before = shop.store.head(), stored(shop)
 

@@ -11,7 +11,7 @@ from orderwright.domain.errors import BreakerOpen, OrderwrightError
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.entrypoints.bootstrap.web import metrics_application
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.workers.alerts.scanner import select_alerts
 from tests.kit.web.browser import Browser
 
@@ -35,7 +35,7 @@ def metrics(shop):
 
 
 def page(shop, path):
-    dashboard = application(shop.runtime)
+    dashboard = Dashboard(shop.runtime)
     response = Browser(dashboard).open_startup_link(dashboard).get(path)
     assert response.status_code == 200
     return response.text

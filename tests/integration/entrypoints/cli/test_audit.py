@@ -11,7 +11,7 @@ from orderwright import commands
 from orderwright.application.settings.startup_settings import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.infrastructure.postgres import audit_tables
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import PostgresPipeline
@@ -57,7 +57,7 @@ def test_the_export_merges_every_entry_across_pages(
     lines = run(database, "audit", "export", *period, "--output", "jsonl").stdout.splitlines()
     assert [json.loads(line)["subject_id"] for line in lines] == ["payment", "A"]
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
-        dashboard = application(runtime)
+        dashboard = Dashboard(runtime)
         download = Browser(dashboard).open_startup_link(dashboard).get("/audit-log.csv")
         assert download.text.removeprefix("\ufeff").splitlines() == text.splitlines()
 

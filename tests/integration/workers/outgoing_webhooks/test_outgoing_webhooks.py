@@ -29,7 +29,7 @@ from orderwright.domain.process import Policy
 from orderwright.domain.values import Money, OrderLine
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.workers.outgoing_webhooks import endpoint_breaker, endpoint_sender, process
 from tests.kit.servers.webhook_receiver import WebhookReceiver
 from tests.kit.shop.pipeline import drive
@@ -436,7 +436,7 @@ def test_dead_letter_can_be_retried_but_not_edited(webhooks, dead_lettered):
 
 
 def test_resending_from_the_dashboard_closes_the_dead_letter(webhooks, dead_lettered):
-    dashboard = application(webhooks.runtime)
+    dashboard = Dashboard(webhooks.runtime)
     admin = Browser(dashboard).open_startup_link(dashboard)
     assert "order.accepted" in admin.page("/outgoing-webhooks?state=failed&endpoint=1&order=A").text
     assert "No deliveries match" in admin.page("/outgoing-webhooks?order=B%00").text

@@ -13,7 +13,8 @@ from orderwright.domain.errors import Poison
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
-from orderwright.entrypoints.web.dashboard import application, custom_steps
+from orderwright.entrypoints.web.dashboard import custom_steps
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from tests.kit.orders import order_document
 from tests.kit.web.browser import Browser, ParsedPage
 
@@ -57,7 +58,7 @@ def pipeline(request):
 @pytest.fixture
 def staff(pipeline):
     with Runtime(load()[0]) as runtime:
-        dashboard = application(runtime)
+        dashboard = Dashboard(runtime)
         yield Browser(dashboard).open_startup_link(dashboard)
 
 

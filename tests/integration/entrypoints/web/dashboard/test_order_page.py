@@ -19,7 +19,7 @@ from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.testing.fixtures import orderwright_pipeline, orderwright_template  # noqa: F401
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.entrypoints.web.dashboard.formatting import day
 from orderwright.entrypoints.web.dashboard.order_list import TABS
 from orderwright.infrastructure.postgres.database import connect
@@ -101,7 +101,7 @@ class Staff:
 def staff(request):
     pipeline = request.getfixturevalue("orderwright_pipeline")
     with Runtime(load()[0]) as runtime:
-        dashboard = application(runtime)
+        dashboard = Dashboard(runtime)
         yield Staff(pipeline, Browser(dashboard).open_startup_link(dashboard))
 
 

@@ -23,7 +23,7 @@ from orderwright.domain.personal import CustomerIdentity
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.cli.registry import app
-from orderwright.entrypoints.web.dashboard import application
+from orderwright.entrypoints.web.dashboard.app import Dashboard
 from orderwright.entrypoints.web.dashboard.orders import price_breakdown
 from tests.kit.corpus import document
 from tests.kit.orders import CUPS
@@ -107,7 +107,7 @@ def test_payment_tokens_are_shown_only_with_personal_data_and_not_after_erasure(
     assert all("cus_first" in text and "cus_second" in text for text in outputs()[:2])
     shop.store.person_keys.destroy([shop.view("o1").order.placed.customer])
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:  # without cached keys
-        dashboard = application(runtime)
+        dashboard = Dashboard(runtime)
         admin = Browser(dashboard).open_startup_link(dashboard)
         assert not [text for text in outputs() if "cus_" in text or "PaymentTokenChanged" not in text]
 
