@@ -16,7 +16,6 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated
 from wsgiref.types import WSGIApplication
 
-import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
@@ -31,11 +30,8 @@ from orderwright.application.webhook_signatures import InvalidSignature, verify_
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, UndecodableMessage
 from orderwright.domain.streams import order_of_key
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.server import ThrottledLog
 from orderwright.workers.incoming_webhooks.inbox import InboxProcessor
-
-log = structlog.get_logger()
-
-LOG_INTERVAL_S = 60.0
 
 Secrets = Callable[[], Sequence[str]]
 Endpoint = Callable[[Request, bytes], WebhookEvent | None]
@@ -105,7 +101,7 @@ def _service_endpoint(secrets: Secrets) -> Endpoint:
 
 
 def _application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent], object]) -> WSGIApplication:
-    warnings = _ThrottledLog()
+    warnings = ThrottledLog()
 
     def respond(request: Request) -> Response:
         endpoint = endpoints.get(request.path)
@@ -125,15 +121,3 @@ def _application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEven
         return Response("kept\n" if event else "nothing to do\n")
 
     return Request.application(respond)
-
-
-class _ThrottledLog:
-    """Rate-limits warnings, because unauthenticated clients can trigger them."""
-
-    def __init__(self) -> None:
-        self._quiet_until = 0.0
-
-    def warn(self, event: str, **fields: str) -> None:
-        if time.monotonic() >= self._quiet_until:
-            self._quiet_until = time.monotonic() + LOG_INTERVAL_S
-            log.warning(event, **fields)

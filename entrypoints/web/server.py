@@ -71,19 +71,29 @@ class Address:
     descriptor: int | None = None
 
 
+class ThrottledLog:
+    """Rate-limits warnings, because unauthenticated clients can trigger them."""
+
+    def __init__(self) -> None:
+        self._quiet_until = 0.0
+
+    def warn(self, event: str, **fields: str) -> None:
+        if time.monotonic() >= self._quiet_until:
+            self._quiet_until = time.monotonic() + LOG_INTERVAL_S
+            log.warning(event, **fields)
+
+
 class _ErrorTask(ErrorTask):
     """Responds to a request that waitress refuses, for example for its size. API clients get RFC 9457 details."""
 
     def execute(self) -> None:
         request: Any = self.request
-        if not getattr(request, "path", "").startswith("/api/"):
-            super().execute()
-            return
-        error = request.error
-        detail = error.body if error.code == 413 else "the server could not read the HTTP request"
-        body = json.dumps({"type": "about:blank", "title": error.reason, "status": error.code, "detail": detail})
-        headers = [("Content-Type", MEDIA_TYPE)]
-        error.to_response = lambda *_: (f"{error.code} {error.reason}", headers, body.encode())
+        if getattr(request, "path", "").startswith("/api/"):
+            error = request.error
+            detail = error.body if error.code == 413 else "the server could not read the HTTP request"
+            body = json.dumps({"type": "about:blank", "title": error.reason, "status": error.code, "detail": detail})
+            headers = [("Content-Type", MEDIA_TYPE)]
+            error.to_response = lambda *_: (f"{error.code} {error.reason}", headers, body.encode())
         super().execute()
 
 
@@ -277,7 +287,8 @@ class Server:
         self._listener = _listener(application, address, self._sockets, max_body_bytes)
         self._listener.lacks_database = lacks_database
         self._listener.batched_pools = {path: _Pool(BATCHED_THREADS) for path in batched_paths}
-        self._next_check_at = self._overloaded_until = self._quiet_until = 0.0
+        self._next_check_at = self._overloaded_until = 0.0
+        self._warnings = ThrottledLog()
         self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - missing from the type stubs
 
     def share_socket(self) -> int:
@@ -315,12 +326,9 @@ class Server:
                 min(idle, key=lambda channel: channel.last_activity).evict()
 
     def _refuse(self, channel: _Channel, error: Transient) -> None:
-        now = time.monotonic()
         if error is _OVERLOADED:
-            self._overloaded_until = now + RETRY_AFTER_S
-        if now >= self._quiet_until:
-            self._quiet_until = now + LOG_INTERVAL_S
-            log.warning("refusing requests with status 503", reason=error.reason)
+            self._overloaded_until = time.monotonic() + RETRY_AFTER_S
+        self._warnings.warn("refusing requests with status 503", reason=error.reason)
         channel.refuse(error)
 
     def _channels(self) -> list[_Channel]:
