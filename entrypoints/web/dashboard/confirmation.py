@@ -22,7 +22,7 @@ from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.values import Units, format_money
-from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key, parse_id
+from orderwright.entrypoints.web.dashboard.form_parsing import idempotency_key
 from orderwright.entrypoints.web.dashboard.formatting import verbatim
 from orderwright.entrypoints.web.dashboard.views import Page, Redirect, RequestContext, ViewResult
 
@@ -167,7 +167,7 @@ def _with_names(
     skus = {item.sku for field in _GOODS for item in getattr(effect, field)}
     names = context.runtime.queries.products.names(skus)
     if skus and isinstance(command, OrderCommand):
-        lines = context.runtime.handler().load_order(parse_id(command.order_id)).view.placed.lines_by_number()
+        lines = context.order_view(command.order_id).placed.lines_by_number()
         names |= {decode_id(line.sku): line.name for line in lines.values() if line.name}
     names |= entered or {}
 

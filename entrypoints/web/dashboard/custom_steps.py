@@ -50,7 +50,7 @@ def failed_steps(*views: OrderView) -> set[tuple[str, str, int]]:
 
 def step_form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the form of an action on one run of a step."""
-    view, values = _load(context, order_id), context.request.values
+    view, values = context.order(order_id).view, context.request.values
     if "step_key" in values:
         task = _posted_task(context, view)
     else:
@@ -89,10 +89,6 @@ def retry(context: RequestContext, order_id: str) -> ViewResult:
     return _confirm(context, RetryStep(order_id, name=task.step.name, step_key=key), "Requested.", action)
 
 
-def _load(context: RequestContext, order_id: str) -> OrderView:
-    return context.runtime.queries.order_detail.get(parse_id(order_id)).view
-
-
 def _names_run(context: RequestContext, view: OrderView, task: Task) -> bool:
     """Return whether the request is for the current run. The link of a step that has not started names no run."""
     values, number = context.request.values, str(task.run.number)
@@ -106,7 +102,7 @@ def _posted_task(context: RequestContext, view: OrderView) -> Task | None:
 
 def _require_task(context: RequestContext, order_id: str) -> tuple[Task, str]:
     """Return the form's step and key. The command checks that the key belongs to the current run."""
-    if (task := _posted_task(context, _load(context, order_id))) is None:
+    if (task := _posted_task(context, context.order(order_id).view)) is None:
         raise CommandRefused("the order no longer has this step")
     return task, context.request.values["step_key"]
 

@@ -21,7 +21,7 @@ def show_link(context: RequestContext, order_id: str) -> Page:
     links = CustomerLinks.from_settings(runtime.settings)
     if links is None:
         raise CommandRefused("this shop has no order page for customers")
-    order = runtime.queries.order_detail.get(parse_id(order_id))
+    order = context.order(order_id)
     owner = order.view.placed.person.owner
     if order.is_erased(owner):
         raise CommandRefused("the customer's personal data was erased, so the order has no link")

@@ -8,7 +8,7 @@ from orderwright.application.commands.validation import one_of
 from orderwright.application.doctor.pipeline_overview import NORMAL_LAG_S
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.core.attention_item import Item, Kind
-from orderwright.entrypoints.web.dashboard.form_parsing import parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.form_parsing import required_reason
 from orderwright.entrypoints.web.dashboard.item_wording import for_staff, in_shop_words, product_names
 from orderwright.entrypoints.web.dashboard.orders import confirm_on_order
 from orderwright.entrypoints.web.dashboard.roles import Role
@@ -70,8 +70,7 @@ def settle(context: RequestContext, order_id: str) -> ViewResult:
 
 def _item(context: RequestContext, order_id: str) -> Item | None:
     key = context.request.form.get("item") or context.query_param("item")
-    order = context.runtime.queries.order_detail.get(parse_id(order_id))
-    return next((item for item in order.attention if item.key == key), None)
+    return next((item for item in context.order(order_id).attention if item.key == key), None)
 
 
 ROUTES = (

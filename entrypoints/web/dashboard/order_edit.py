@@ -16,7 +16,7 @@ from orderwright.domain.order.editing import NewLine, Swap
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.web.dashboard.confirmation import TIMES, confirm_command, unit_texts
-from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, parse_id, whole_number
+from orderwright.entrypoints.web.dashboard.form_parsing import note, parse_amount, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.orders import form_lines
 from orderwright.entrypoints.web.dashboard.products import with_names
@@ -34,7 +34,7 @@ _CHANGED = (
 
 def form(name: str, context: RequestContext, order_id: str) -> Page:
     """Show the order's unshipped lines, with the revision on which the edit will be based."""
-    order = with_names(context, context.runtime.queries.order_detail.get(parse_id(order_id)))
+    order = with_names(context, context.order(order_id))
     view = order.view
     data = {
         "order_id": order_id,
@@ -50,8 +50,8 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
 
 def edit(context: RequestContext, order_id: str) -> ViewResult:
     """Request the edit after confirmation. If the order has changed since the form was shown, report a conflict."""
-    request, handler = context.request, context.runtime.handler()
-    currency, numbers = handler.currency(parse_id(order_id)), _filled(request, "line")
+    request = context.request
+    currency, numbers = context.currency(order_id), _filled(request, "line")
     removed = {number: whole_number(request, f"line_{number}_remove", maximum=MAX_QUANTITY) for number in numbers}
     command = EditOrder(
         order_id,
@@ -72,7 +72,7 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
     try:
         return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain, names=names)
     except OrderChanged as error:
-        view = handler.load_order(parse_id(order_id)).view
+        view = context.order_view(order_id)
         is_busy = view.order.editing or view.order.cancelling
         reason = _CHANGED if command.revision != revision(view) else error.reason
         pending = ". Another change of the order is still in progress" if is_busy and reason is _CHANGED else ""
@@ -85,7 +85,7 @@ def _require_names(context: RequestContext, order_id: str) -> None:
     As with `require_known_skus`, a program that omits the fields `accepted:NAME` gets no check.
     """
     request = context.request
-    lines = context.runtime.handler().load_order(parse_id(order_id)).view.placed.lines_by_number().values()
+    lines = context.order_view(order_id).placed.lines_by_number().values()
     named = {decode_id(line.sku) for line in lines if line.name}
     for match in filter(None, map(_SKU_FIELD.fullmatch, request.form)):
         sku = _text(request, match[1] + "sku")

@@ -48,14 +48,7 @@ from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, 
 from orderwright.entrypoints.web.dashboard.custom_steps import failed_steps
 from orderwright.entrypoints.web.dashboard.customer_link import customer_page_state
 from orderwright.entrypoints.web.dashboard.display_text import spaced, status
-from orderwright.entrypoints.web.dashboard.form_parsing import (
-    choice,
-    lines,
-    note,
-    parse_amount,
-    parse_id,
-    whole_number,
-)
+from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, parse_amount, whole_number
 from orderwright.entrypoints.web.dashboard.formatting import money
 from orderwright.entrypoints.web.dashboard.order_history import tell_story, timeline
 from orderwright.entrypoints.web.dashboard.products import with_names
@@ -84,7 +77,7 @@ _COLLECTIONS = {
 def show(context: RequestContext, order_id: str) -> Page:
     """Show an order, now or `as_of` an event. Personal data requires the operate role."""
     revealed = context.shows_personal_data()
-    current = _load(context, order_id, revealed=revealed)
+    current = context.order(order_id, revealed=revealed)
     as_of = context.query_param("as_of")
     before, order = _past_states(context, current, as_of) if as_of else (None, current)
     runtime = context.runtime
@@ -133,7 +126,7 @@ def show(context: RequestContext, order_id: str) -> Page:
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action on the order, or on its parcel `number`."""
     revealed = name == "address" and context.shows_personal_data()
-    order = with_names(context, _load(context, order_id, revealed=revealed))
+    order = with_names(context, context.order(order_id, revealed=revealed))
     data = {
         "order_id": order_id,
         "order": order.summary,
@@ -148,13 +141,6 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
-
-
-def _load(context: RequestContext, order_id: str, *, revealed: bool) -> OrderDetail:
-    order = context.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
-    if revealed:
-        context.log_access(f"order {order.summary.order_id}")
-    return order
 
 
 def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
@@ -431,7 +417,7 @@ def _refund_amount(context: RequestContext, order_id: str) -> int | None:
         raise CommandRefused("send either `amount_major` or `amount`, not both", field="amount")
     if not (major or legacy):
         return None
-    currency = context.runtime.handler().currency(parse_id(order_id))
+    currency = context.currency(order_id)
     return parse_amount(major, currency, "amount") if major else parse_decimal_or_minor_units(legacy, currency)
 
 

@@ -16,14 +16,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.returns import EarlierRefunds, ParcelProblem, Resolution, ReturnReason, ReturnStatus
 from orderwright.domain.values import by_line
-from orderwright.entrypoints.web.dashboard.form_parsing import (
-    choice,
-    lines,
-    note,
-    page_position,
-    parse_amount,
-    parse_id,
-)
+from orderwright.entrypoints.web.dashboard.form_parsing import choice, lines, note, page_position, parse_amount
 from orderwright.entrypoints.web.dashboard.formatting import money, verbatim
 from orderwright.entrypoints.web.dashboard.orders import ADDRESS, confirm_on_order, form_lines, parse_address
 from orderwright.entrypoints.web.dashboard.products import with_names
@@ -60,7 +53,7 @@ def index(context: RequestContext) -> Page:
 def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
     """Show the form of an action. `number` identifies a return or, for `resolve_parcel`, a parcel."""
     runtime, handler = context.runtime, context.runtime.handler()
-    order = with_names(context, runtime.queries.order_detail.get(parse_id(order_id)))
+    order = with_names(context, context.order(order_id))
     view, window = order.view, handler.policy.return_window
     paid = handler.load_order(view.paid_order_id()).view if view.returns.link else view
     unbilled = name == "create_return" and _is_unbilled(context.request, view)
@@ -127,7 +120,7 @@ def create(context: RequestContext, order_id: str) -> ViewResult:
 def approve(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Approve a requested return."""
     command = commands.ApproveReturn(order_id, number=number, note=note(context.request))
-    item = context.runtime.handler().load_order(parse_id(order_id)).view.returns.require(number)
+    item = context.order_view(order_id).returns.require(number)
     action = "Approve the return of {units}" + (" and buy a return label" if item.label.requested else "")
     return confirm_on_order(context, command, f"Return {number} is approved.", action)
 
@@ -212,7 +205,7 @@ def _terms(context: RequestContext, order_id: str) -> dict[str, Any]:
     form = {name: text.strip() for name, text in request.form.items() if text.strip()}
     if "resolution" not in form:
         raise CommandRefused("choose what the customer gets, such as a refund or a replacement", field="resolution")
-    currency = context.runtime.handler().currency(parse_id(order_id))
+    currency = context.currency(order_id)
     return {
         "resolution": None if form["resolution"] == SETTLE_LATER else choice(request, "resolution", Resolution),
         "fee": parse_amount(form.get("fee", "0"), currency, "fee", allow_zero=True),
@@ -233,16 +226,14 @@ def _confirm(context: RequestContext, command: SettlingCommand, success: str, re
 
 def _details(context: RequestContext, command: SettlingCommand) -> Iterator[str]:
     """Describe the terms that the command's effect does not show."""
-    handler = context.runtime.handler()
     if command.fee:
-        currency = handler.currency(parse_id(command.order_id))
-        yield f"A fee of {money(command.fee, currency)} is withheld."
+        yield f"A fee of {money(command.fee, context.currency(command.order_id))} is withheld."
     if command.shipping:
         yield "The refund includes shipping."
     if command.earlier_refunds:
         yield f"Earlier refunds are {'' if command.earlier_refunds is EarlierRefunds.DEDUCT else 'not '}deducted."
     for number, sku in (command.skus or {}).items():
-        line = handler.load_order(parse_id(command.order_id)).view.placed.lines_by_number().get(number)
+        line = context.order_view(command.order_id).placed.lines_by_number().get(number)
         if line:  # the command refuses any other number
             name = context.runtime.queries.products.names([sku]).get(sku)
             yield verbatim(f"{line.name or decode_id(line.sku)} is exchanged for {f'{name} ({sku})' if name else sku}.")

@@ -53,8 +53,7 @@ def show_parcel(context: RequestContext, number: int, order_id: str) -> Page:
 def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
     """Show the form for a short pick or the label details."""
     parcel = context.runtime.queries.pick_list.parcel(parse_id(order_id), number)
-    currency = context.runtime.handler().currency(parse_id(order_id))
-    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "currency": currency})
+    return Page(f"forms/{name}.html", {"parcel": pick_list.parcel_row(parcel), "currency": context.currency(order_id)})
 
 
 def shipped_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
@@ -216,7 +215,7 @@ def label_details(context: RequestContext, number: int, order_id: str) -> ViewRe
             "enter the length, width and height in centimeters, such as 30 x 20 x 10.5", field="size_cm"
         )
     lines = {int(match[1]) for match in map(_CUSTOMS_FIELD.fullmatch, form) if match}
-    currency = context.runtime.handler().currency(parse_id(order_id))
+    currency = context.currency(order_id)
     command = commands.SetParcelDetails(
         order_id,
         parcel=number,

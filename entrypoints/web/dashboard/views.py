@@ -12,9 +12,12 @@ from werkzeug import Request, Response
 
 from orderwright.application.concurrency.ttl_cache import TtlCache
 from orderwright.application.doctor.pipeline_overview import SHORT_TTL_S
+from orderwright.application.orders.order_detail import OrderDetail
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import encode_id
+from orderwright.domain.process import OrderView
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.dashboard.form_parsing import parse_id
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 if TYPE_CHECKING:
@@ -75,6 +78,21 @@ class RequestContext:
         if names:
             self.log_access(f"names in the orders {', '.join(names)}")
         return names
+
+    def order(self, order_id: str, *, revealed: bool = False) -> OrderDetail:
+        """Load an order, given the ID in a URL. With `revealed`, include its personal data and log the access."""
+        order = self.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
+        if revealed:
+            self.log_access(f"order {order.summary.order_id}")
+        return order
+
+    def order_view(self, order_id: str) -> OrderView:
+        """Load only the state of an order, as a command sees it."""
+        return self.runtime.handler().load_order(parse_id(order_id)).view
+
+    def currency(self, order_id: str) -> str:
+        """Return the currency of an order."""
+        return self.runtime.handler().currency(parse_id(order_id))
 
     def print_batches(self) -> "PrintBatchBuilder":
         """Return the builder of label and packing slip files."""
