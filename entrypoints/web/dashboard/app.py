@@ -99,7 +99,7 @@ class Dashboard:
         builder.request.form = current_parameters(builder.request.form)
         builder.user = self._authenticator.authenticate(builder.request)
         if name in PUBLIC_ROUTES or builder.user is None:
-            return Login(self._authenticator, self._runtime.web_users()).handle(builder, name)
+            return Login(self._authenticator).handle(builder, name)
         route = BY_NAME[name]
         if not builder.user.role.includes(route.required_role):
             raise Forbidden(

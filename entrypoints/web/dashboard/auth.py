@@ -46,7 +46,7 @@ class Authenticator:
     """Identifies users and manages their sessions."""
 
     def __init__(self, users: "WebUsers", settings: Settings, key: str = "") -> None:
-        self._users = users
+        self.users = users
         self._header = settings.web_user_header
         self.key = key or secrets.token_urlsafe(16)
         self._proxy = TrustedProxy(settings.web_proxy)
@@ -54,12 +54,12 @@ class Authenticator:
     def authenticate(self, request: Request) -> CurrentUser | None:
         """Return the user, or None if not signed in. Raise `CommandRefused` if the proxy names an unknown user."""
         if self._header and (name := request.headers.get(self._header)) and self._proxy.sent(request):
-            user = self._users.find(name)
+            user = self.users.find(name)
             if user is None:
                 raise CommandRefused(f"{name!a} is not a dashboard user; ask an administrator to add the account")
             return CurrentUser(user.name, Role(user.role))
         if token := _token(request):
-            user = self._users.session(_token_hash(token), record_activity=REFRESH_HEADER not in request.headers)
+            user = self.users.session(_token_hash(token), record_activity=REFRESH_HEADER not in request.headers)
             if user is not None:
                 return CurrentUser(user.name, Role(user.role))
         if self.is_startup_key(request, request.cookies.get(KEY_COOKIE, "")):
@@ -69,7 +69,7 @@ class Authenticator:
     def is_startup_key(self, request: Request, candidate: str) -> bool:
         """Return whether `candidate` is the startup key and grants admin access for this request."""
         matches = secrets.compare_digest(candidate.encode(), self.key.encode())
-        return matches and not self._header and is_local(request) and self._users.is_empty()
+        return matches and not self._header and is_local(request) and self.users.is_empty()
 
     def sign_in(self, request: Request, name: str, password: str) -> str:
         """Start a session and return its token. Raise `CommandRefused` without revealing whether the user exists."""
@@ -77,56 +77,54 @@ class Authenticator:
         name = name.strip()[:64]
         throttle_key = f"{name} from {client_ip}"
         if (
-            self._users.record_login_attempt(client_ip) > MAX_ATTEMPTS_PER_IP
-            or self._users.record_login_attempt(throttle_key) > MAX_ATTEMPTS_PER_USER
+            self.users.record_login_attempt(client_ip) > MAX_ATTEMPTS_PER_IP
+            or self.users.record_login_attempt(throttle_key) > MAX_ATTEMPTS_PER_USER
         ):
             raise CommandRefused("too many sign-in attempts: try again in 15 minutes")
-        user = self._users.find(name)
+        user = self.users.find(name)
         if not verify_password(password, user.password if user else None):
             raise CommandRefused("incorrect username or password")
-        self._users.reset_login_attempts(throttle_key)
-        self._users.discount_login_attempt(client_ip)  # a reset would let one valid account hide guesses at others
+        self.users.reset_login_attempts(throttle_key)
+        self.users.discount_login_attempt(client_ip)  # a reset would let one valid account hide guesses at others
         self.sign_out(request)
         token = secrets.token_urlsafe(32)
-        self._users.create_session(_token_hash(token), name)
+        self.users.create_session(_token_hash(token), name)
         return token
 
     def sign_out(self, request: Request) -> None:
         """End the request's session, if any."""
         if token := _token(request):
-            self._users.delete_session(_token_hash(token))
+            self.users.delete_session(_token_hash(token))
 
 
 class Login:
     """Handles the routes that need no authentication."""
 
-    def __init__(self, authenticator: Authenticator, users: "WebUsers") -> None:
+    def __init__(self, authenticator: Authenticator) -> None:
         self._authenticator = authenticator
-        self._users = users
 
     def handle(self, builder: ResponseBuilder, name: str) -> Response:
         """Serve a public route, or the sign-in page if an anonymous user requested a protected route."""
-        match name, builder.request.method:
+        request = builder.request
+        match name, request.method:
             case "sign_out", _:
                 return self._sign_out(builder)
             case "sign_in", "POST":
                 return self._sign_in(builder)
             case "home" | "sign_in", _ if builder.user is not None:
                 return redirect(builder.urls.build("attention"), 303)
-            case "home" | "sign_in", _ if self._authenticator.is_startup_key(
-                builder.request, builder.request.args.get("key", "")
-            ):
+            case "home" | "sign_in", _ if self._authenticator.is_startup_key(request, request.args.get("key", "")):
                 response = redirect(builder.urls.build("attention"), 303)
                 builder.set_cookie(response, KEY_COOKIE, self._authenticator.key)
                 return response
             case "home" | "sign_in", _:
                 return self._page(builder)
             case _:
-                next_path = builder.request.full_path.rstrip("?") if builder.request.method == "GET" else ""
+                next_path = request.full_path.rstrip("?") if request.method == "GET" else ""
                 return self._page(builder, next_path)
 
     def _page(self, builder: ResponseBuilder, next_path: str = "", error: str = "") -> Response:
-        data = {"next": next_path, "error": error, "has_no_users": self._users.is_empty()}
+        data = {"next": next_path, "error": error, "has_no_users": self._authenticator.users.is_empty()}
         return builder.page(Page("sign_in.html", data, 401))
 
     def _sign_in(self, builder: ResponseBuilder) -> Response:

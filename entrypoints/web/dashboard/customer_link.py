@@ -25,9 +25,8 @@ def show_link(context: RequestContext, order_id: str) -> Page:
     owner = order.view.placed.person.owner
     if order.is_erased(owner):
         raise CommandRefused("the customer's personal data was erased, so the order has no link")
-    if has_link_expired(
-        order.view, [event.recorded for event in order.events], context.runtime.handler().now(), runtime.settings
-    ):
+    history = [event.recorded for event in order.events]
+    if has_link_expired(order.view, history, runtime.handler().now(), runtime.settings):
         raise CommandRefused("the customer's link to this order has expired")
     context.log_access(f"customer's link of order {order_id}")
     return Page("customer_link.html", {"order_id": order_id, "link": links.url(order.view.order_id, owner)})

@@ -1,9 +1,11 @@
 """Dashboard views that list, inspect, retry, discard and resolve dead letters."""
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from enum import StrEnum
+from functools import partial
 
 from werkzeug import Request
 
@@ -25,8 +27,8 @@ FIRST_BATCH_SIZE, MAX_BATCH_SIZE = 10, 100
 MAX_FAILURES_SHOWN = 20
 
 
-class BulkOperation(StrEnum):
-    """An operation on all dead letters that match a filter."""
+class Operation(StrEnum):
+    """An operation on one dead letter, or on all dead letters that match a filter."""
 
     RETRY = "retry"
     DISCARD = "discard"
@@ -34,12 +36,12 @@ class BulkOperation(StrEnum):
 
 
 _OPERATIONS_BY_STATE = {
-    DeadLetterState.OPEN: (BulkOperation.RETRY, BulkOperation.DISCARD),
-    DeadLetterState.DISCARDED: (BulkOperation.RESTORE,),
+    DeadLetterState.OPEN: (Operation.RETRY, Operation.DISCARD),
+    DeadLetterState.DISCARDED: (Operation.RESTORE,),
 }
 
 
-def bulk_operations(criteria: Filter) -> Sequence[BulkOperation]:
+def bulk_operations(criteria: Filter) -> Sequence[Operation]:
     """Return the bulk operations for a filter: none unless it selects only open or only discarded dead letters."""
     match [term for term in criteria.terms if term.field == "state"]:
         case [FilterTerm(values=(str(state),), negated=False)]:
@@ -98,19 +100,10 @@ def decision_form(name: str, context: RequestContext, dead_letter_id: int) -> Pa
     return Page(f"forms/{name}.html", show(context, dead_letter_id).data)
 
 
-def retry(context: RequestContext, dead_letter_id: int) -> Redirect:
-    """Requeue the failed job or message."""
-    return _redirect_or_raise(context.runtime.dead_letter_manager().retry([dead_letter_id], operator(context))[0])
-
-
-def discard(context: RequestContext, dead_letter_id: int) -> Redirect:
-    """Close a dead letter without retrying it."""
-    return _redirect_or_raise(context.runtime.dead_letter_manager().discard([dead_letter_id], operator(context))[0])
-
-
-def restore(context: RequestContext, dead_letter_id: int) -> Redirect:
-    """Reopen a discarded dead letter."""
-    return _redirect_or_raise(context.runtime.dead_letter_manager().restore([dead_letter_id], operator(context))[0])
+def decide(operation: Operation, context: RequestContext, dead_letter_id: int) -> Redirect:
+    """Requeue the failed job or message, close the dead letter without retrying it, or reopen a discarded one."""
+    [outcome] = _apply(context, operation, [dead_letter_id], operator(context))
+    return _redirect_or_raise(outcome)
 
 
 def resolve(context: RequestContext, dead_letter_id: int) -> ViewResult:
@@ -176,9 +169,8 @@ def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
 def _redirect_or_raise(outcome: Outcome) -> Redirect:
     if not outcome.done:
         raise CommandRefused(f"dead letter {outcome.letter}: {outcome.message}")
-    return Redirect(
-        f"Dead letter {outcome.letter}: {outcome.message}", "dead_letter", {"dead_letter_id": outcome.letter}
-    )
+    message = f"Dead letter {outcome.letter}: {outcome.message}"
+    return Redirect(message, "dead_letter", {"dead_letter_id": outcome.letter})
 
 
 def process_batch(context: RequestContext) -> Page:
@@ -190,7 +182,7 @@ def process_batch(context: RequestContext) -> Page:
     it started.
     """
     form, manager = context.request.form, context.runtime.dead_letter_manager()
-    operation, actor, text = choice(context.request, "operation", BulkOperation), operator(context), form.get("q", "")
+    operation, actor, text = choice(context.request, "operation", Operation), operator(context), form.get("q", "")
     until = _until(context.request) or context.runtime.queries.now()
     criteria = parse_filter(text, now=until, zone=context.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
@@ -211,12 +203,7 @@ def process_batch(context: RequestContext) -> Page:
     previous = {name: _number(context.request, name) for name in ("done", "not_done")}
     limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
     batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)
-    apply = {
-        BulkOperation.RETRY: manager.retry,
-        BulkOperation.DISCARD: manager.discard,
-        BulkOperation.RESTORE: manager.restore,
-    }[operation]
-    outcomes = apply([record.id for record in batch], actor) if batch else []
+    outcomes = _apply(context, operation, [record.id for record in batch], actor) if batch else []
     failures = [outcome for outcome in outcomes if not outcome.done]
     progress = {
         "done": previous["done"] + len(outcomes) - len(failures),
@@ -236,17 +223,21 @@ def process_batch(context: RequestContext) -> Page:
     return Page("dead_letters_bulk.html", data)
 
 
+def _apply(context: RequestContext, operation: Operation, ids: Sequence[int], actor: Operator) -> Sequence[Outcome]:
+    manager = context.runtime.dead_letter_manager()
+    methods = {Operation.RETRY: manager.retry, Operation.DISCARD: manager.discard, Operation.RESTORE: manager.restore}
+    return methods[operation](ids, actor)
+
+
 def _until(request: Request) -> datetime | None:
     """Return the start time of the bulk operation, or None on its first request."""
     if "until" not in request.form:
         return None
-    try:
+    with suppress(ValueError):
         until = datetime.fromisoformat(request.form["until"])
-    except ValueError:
-        until = None
-    if until is None or until.tzinfo is None:
-        raise CommandRefused("the submitted form is incomplete: start again from the dead letter list")
-    return until
+        if until.tzinfo is not None:
+            return until
+    raise CommandRefused("the submitted form is incomplete: start again from the dead letter list")
 
 
 def _number(request: Request, name: str) -> int:
@@ -260,8 +251,8 @@ ROUTES = (
     Route("/dead-letters", "dead_letters", Role.LOOK, index),
     Route("/dead-letters", "dead_letters_bulk", Role.ADMINISTER, process_batch, "POST", index),
     Route("/dead-letter/<int:dead_letter_id>", "dead_letter", Role.LOOK, show),
-    *action_routes("/retry/<int:dead_letter_id>", "retry", retry, decision_form),
-    *action_routes("/discard/<int:dead_letter_id>", "discard", discard, decision_form),
-    *action_routes("/restore/<int:dead_letter_id>", "restore", restore, decision_form),
+    *action_routes("/retry/<int:dead_letter_id>", "retry", partial(decide, Operation.RETRY), decision_form),
+    *action_routes("/discard/<int:dead_letter_id>", "discard", partial(decide, Operation.DISCARD), decision_form),
+    *action_routes("/restore/<int:dead_letter_id>", "restore", partial(decide, Operation.RESTORE), decision_form),
     *action_routes("/resolve/<int:dead_letter_id>", "resolve", resolve, decision_form),
 )

@@ -53,11 +53,8 @@ def index(context: RequestContext) -> Page:
     errors, orders = {}, []
     try:
         criteria = _criteria(context)
-        orders = list(
-            queries.orders.find(
-                criteria, limit=PAGE_SIZE, before=page_position(context.request), personal_data=revealed
-            )
-        )
+        before = page_position(context.request)
+        orders = list(queries.orders.find(criteria, limit=PAGE_SIZE, before=before, personal_data=revealed))
     except CommandRefused as error:
         errors = field_errors(error)
     if revealed:

@@ -126,9 +126,8 @@ def log_texts(context: RequestContext, entries: Iterable[PickListEntry]) -> None
     """Log the access to each order whose personalization or gift message the page shows."""
     orders = dict.fromkeys(entry.order_id for entry in entries if entry.texts or entry.gift_message)
     if orders and shows_texts(context):
-        context.runtime.web_users().log_data_access(
-            context.user.actor, [f"personalization of order {o}" for o in orders]
-        )
+        accesses = [f"personalization of order {order_id}" for order_id in orders]
+        context.runtime.web_users().log_data_access(context.user.actor, accesses)
 
 
 def parcel_row(parcel: PickListEntry) -> dict[str, Any]:

@@ -26,13 +26,11 @@ def search(context: RequestContext) -> Redirect:
         return Redirect("", "orders")
     if found := _exact_match(context, text) or _other_match(context, text):
         return found
-    if "@" not in text and context.has_role(Role.OPERATE):
-        return _by_name(context, text)
-    if "@" not in text:
-        return _not_found("No order ID, tracking number or SKU matches your search.")
-    if not context.has_role(Role.OPERATE):
+    if context.has_role(Role.OPERATE):
+        return _by_email(context, text) if "@" in text else _by_name(context, text)
+    if "@" in text:
         return _not_found("Searching by email address requires the operate role.")
-    return _by_email(context, text)
+    return _not_found("No order ID, tracking number or SKU matches your search.")
 
 
 def find(context: RequestContext) -> Redirect:
