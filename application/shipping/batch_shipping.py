@@ -261,7 +261,7 @@ def _single_command(number: int | str, command: ShipParcel) -> str:
 
 def _only_parcel(view: OrderView, command: ShipParcel) -> int:
     """Return the number of the order's only parcel. A shipped one counts too, because the row could repeat its report."""
-    parcels = {n: parcel for n, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse}
+    parcels = {n: parcel for n, parcel in view.fulfillments.items() if parcel.warehouse()}
     if not parcels:
         raise CommandRefused("the order has no parcel to ship")
     if len(parcels) == 1:

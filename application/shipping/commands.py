@@ -65,9 +65,7 @@ class WarehouseReport(OrderCommand):
         if self.parcel is not None:
             return self.parcel
         numbers = [
-            number
-            for number, parcel in view.fulfillments.items()
-            if parcel.created and parcel.created.warehouse and not parcel.stood_down
+            number for number, parcel in view.fulfillments.items() if parcel.warehouse() and not parcel.stood_down
         ]
         if not view.fulfillments:
             raise CommandRefused("the order has no parcel, because no stock was allocated to it", field="parcel")

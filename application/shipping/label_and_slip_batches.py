@@ -190,9 +190,7 @@ class PrintBatchBuilder:
 
 def _current_parcels(view: OrderView) -> list[int]:
     """Return the unshipped parcels, so that no used label is printed with them. If all have shipped, return all."""
-    parcels = {
-        number: parcel for number, parcel in view.fulfillments.items() if parcel.created and parcel.created.warehouse
-    }
+    parcels = {number: parcel for number, parcel in view.fulfillments.items() if parcel.warehouse()}
     if not parcels:
         raise CommandRefused("the order has no parcels, so there is nothing to print")
     return [number for number, parcel in parcels.items() if not (parcel.handed_over or parcel.stood_down)] or [*parcels]

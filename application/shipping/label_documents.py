@@ -51,7 +51,8 @@ class LabelDocuments:
         if view.order.placed is None:
             raise CommandRefused(f"there is no order {order_id}")
         parcel = require_parcel(view, number)
-        outdated = parcel.address != view.order.address and not parcel.handed_over
+        has_new_contents = parcel.outdated and not parcel.handed_over
+        has_new_address = parcel.address != view.order.address and not parcel.handed_over
         for applies, reason in (
             (parcel.stood_down, "it was cancelled"),
             (view.order.cancelling and not parcel.handed_over, "the order is being cancelled"),
@@ -60,11 +61,8 @@ class LabelDocuments:
             (not parcel.tracking, "none was bought yet"),
             (not parcel.followed, "its label is bought outside Orderwright"),
             (parcel.voided, "the label was voided at the shipping provider"),
-            (
-                parcel.outdated and not parcel.handed_over,
-                "the contents have changed, and the new label was not bought yet",
-            ),
-            (outdated, "the address has changed, and the new label was not bought yet"),
+            (has_new_contents, "the contents have changed, and the new label was not bought yet"),
+            (has_new_address, "the address has changed, and the new label was not bought yet"),
         ):
             if applies:
                 raise CommandRefused(f"parcel {number} has no label to print: {reason}")

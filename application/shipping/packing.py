@@ -218,9 +218,8 @@ def _record_answer(view: OrderView, number: int, revision: str, context: Command
         raise CommandRefused("the order has changed again; check the parcel once more", field="contents")
     changes: Changes = ()
     if change_to_check(view, number):
-        changes += _record_box(
-            view, number, ParcelPacked(units=parcel.units, by=context.actor, at=context.now), context
-        )
+        packed = ParcelPacked(units=parcel.units, by=context.actor, at=context.now)
+        changes += _record_box(view, number, packed, context)
     for other in replaced_parcels(view, number):
         changes += _record_box(view, other, ParcelUnpacked(by=context.actor, at=context.now), context)
     return changes

@@ -110,9 +110,11 @@ class PickListPages:
             views: dict[str, OrderView] = {}
             while True:  # reading a page can show that the read model lags, which changes what is on the page
                 known = (self._keys[order_id].get(parcel) for order_id, parcel in listed)
-                matches = _sorted(
-                    [keys for keys in known if keys and keys.matches(wanted)], sort, descending=descending
-                )
+                matches = [keys for keys in known if keys and keys.matches(wanted)]
+                if sort != "placed":
+                    matches.sort(key=attrgetter(sort), reverse=descending)
+                elif descending:
+                    matches.reverse()
                 pages = max(1, -(-len(matches) // PAGE_SIZE))
                 current = max(1, min(number, pages))
                 shown = matches[(current - 1) * PAGE_SIZE : current * PAGE_SIZE]
@@ -175,12 +177,6 @@ def packing(parcel: Fulfillment) -> Packing:
     if parcel.needs_repacking():
         return "changed"
     return "packed" if parcel.packed and not parcel.has_left() else ""
-
-
-def _sorted(oldest_first: list[_Keys], sort: str, *, descending: bool) -> list[_Keys]:
-    if sort == "placed":
-        return oldest_first[::-1] if descending else oldest_first
-    return sorted(oldest_first, key=attrgetter(sort), reverse=descending)
 
 
 def _natural_key(text: str) -> str:
