@@ -69,7 +69,7 @@ class Layout:
         directory = self._socket_directory_path()
         directory.mkdir(mode=0o700, exist_ok=True)
         state = directory.lstat()
-        expected = account.user if account.user is not None else os.geteuid()
+        expected = account.owner[0] if account.owner is not None else os.geteuid()
         if not stat.S_ISDIR(state.st_mode) or state.st_uid not in {expected, os.geteuid()}:
             raise Misconfigured(
                 f"the PostgreSQL socket directory {directory} belongs to another user. Remove that directory, or set "

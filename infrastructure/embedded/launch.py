@@ -122,9 +122,7 @@ def _run_initdb(account: Account, command: list[str], directory: Path) -> None:
             text=True,
             timeout=120,
             check=False,
-            user=account.user,
-            group=account.group,
-            extra_groups=account.extra_groups,
+            **account.process_options(),
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Misconfigured(f"Could not initialize a database in {directory}: {error}.") from error
@@ -169,9 +167,7 @@ def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
                 stdout=log,
                 stderr=log,
                 start_new_session=True,  # Ctrl-C reaches only this process, which then stops the server
-                user=account.user,
-                group=account.group,
-                extra_groups=account.extra_groups,
+                **account.process_options(),
             )
     except OSError as error:
         raise Misconfigured(f"PostgreSQL could not be started: {error}.") from error
@@ -192,16 +188,12 @@ def environment(stale_pid: int | None = None) -> dict[str, str]:
 
 
 def _became_ready(layout: Layout, child: subprocess.Popen[bytes], *, timeout_s: float) -> bool:
-    def exited_or_ready() -> bool:
-        return child.poll() is not None or _is_ready(layout, child)
+    def is_ready() -> bool:
+        postmaster = find_postmaster(layout)
+        return postmaster is not None and postmaster.pid == child.pid and postmaster.ready
 
-    wait_until(exited_or_ready, timeout_s=timeout_s)
-    return child.poll() is None and _is_ready(layout, child)
-
-
-def _is_ready(layout: Layout, child: subprocess.Popen[bytes]) -> bool:
-    postmaster = find_postmaster(layout)
-    return postmaster is not None and postmaster.pid == child.pid and postmaster.ready
+    wait_until(lambda: child.poll() is not None or is_ready(), timeout_s=timeout_s)
+    return child.poll() is None and is_ready()
 
 
 def _startup_error(launch: Launch, log_output: str) -> Misconfigured:

@@ -11,6 +11,7 @@ import stat
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from orderwright.domain.errors import Misconfigured
 
@@ -28,17 +29,11 @@ class Account:
     def command(self, *arguments: str | Path) -> list[str]:
         return [*self.prefix, *map(str, arguments)]
 
-    @property
-    def user(self) -> int | None:
-        return None if self.owner is None else self.owner[0]
-
-    @property
-    def group(self) -> int | None:
-        return None if self.owner is None else self.owner[1]
-
-    @property
-    def extra_groups(self) -> list[int] | None:
-        return None if self.owner is None else []
+    def process_options(self) -> dict[str, Any]:
+        """Return the arguments of `subprocess.Popen` that select the user and the groups."""
+        if self.owner is None:
+            return {}
+        return {"user": self.owner[0], "group": self.owner[1], "extra_groups": []}
 
     def chown(self, path: Path) -> None:
         """Change the owner of `path` to the server account."""

@@ -174,7 +174,9 @@ class EmbeddedPostgres:
         if self._layout.major() is None:
             make_cluster(self._layout, binaries, account, sync=self._durable)
         self._layout.rotate_log()
-        self._wait_for_child()
+        if self._child is not None:  # wait for a recently killed child to exit, so that it does not remain a zombie
+            with suppress(TimeoutExpired):
+                self._child.wait(timeout=STOP_TIMEOUT_S)
         self._child = self._launch(binaries, account)
         server = find_postmaster(self._layout)
         if server is None:
@@ -232,12 +234,6 @@ class EmbeddedPostgres:
         if process is not None:
             self._layout.record_owner(process)
         self.owns = True
-
-    def _wait_for_child(self) -> None:
-        """Wait for a recently killed child to exit, so that it does not remain a zombie."""
-        if self._child is not None:
-            with suppress(TimeoutExpired):
-                self._child.wait(timeout=STOP_TIMEOUT_S)
 
     def _reap(self) -> None:
         """Reap the child process if it has exited."""

@@ -102,9 +102,7 @@ class PatroniHost:
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
-                user=self._account.user,
-                group=self._account.group,
-                extra_groups=self._account.extra_groups,
+                **self._account.process_options(),
             )
 
     def patroni_pids(self) -> list[int]:

@@ -83,9 +83,7 @@ class PgBouncer:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             start_new_session=True,
-            user=account.user,
-            group=account.group,
-            extra_groups=account.extra_groups,
+            **account.process_options(),
         )
         if not comes_true(self._is_ready_or_exited, within_s=START_TIMEOUT_S) or self._process.poll() is not None:
             log_tail = (self._folder / "pgbouncer.log").read_text(errors="replace")[-2000:]

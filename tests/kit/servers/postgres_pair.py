@@ -184,9 +184,7 @@ def base_backup(dsn: str, data: Path, binaries: Binaries, *, streaming: bool = F
         text=True,
         timeout=BACKUP_TIMEOUT_S,
         check=False,
-        user=account.user,
-        group=account.group,
-        extra_groups=account.extra_groups,
+        **account.process_options(),
     )
     assert result.returncode == 0, result.stderr
 
