@@ -305,7 +305,9 @@ def test_check_reports_each_node_separately(node: RabbitNode) -> None:
 
 
 def test_a_timeout_does_not_hide_the_results_for_the_nodes(node: RabbitNode) -> None:
-    with mock.patch("orderwright.infrastructure.messaging.rabbitmq_health._declare", side_effect=TimeoutError):
+    with mock.patch(
+        "orderwright.infrastructure.messaging.amqp_connection.AmqpConnection.declare_with", side_effect=TimeoutError
+    ):
         results = run_check(node.url)
     assert (results[f"node 127.0.0.1:{node.port}"].state, results["remaining checks"].state) == ("ok", "fail")
 
