@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from orderwright.application.conformance.carrier import CARRIER
 from orderwright.application.conformance.check import Check, CheckResult, CheckRunner, run_checks
 from orderwright.application.conformance.email_service import MAIL
-from orderwright.application.conformance.payment import PAYMENT, RISK
+from orderwright.application.conformance.payment import PAYMENT
+from orderwright.application.conformance.risk import RISK
 from orderwright.application.conformance.warehouse import WAREHOUSE
 
 CHECKS: Mapping[str, Sequence[Check]] = {

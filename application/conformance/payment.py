@@ -1,4 +1,4 @@
-"""Check that a gateway authorizes, captures, voids and refunds payments, and that a risk service assesses orders."""
+"""Check that a payment gateway integration authorizes, captures, voids and refunds payments correctly."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -176,11 +176,6 @@ def _check_invalid_references(runner: CheckRunner) -> None:
     )
 
 
-def _assessment_request(runner: CheckRunner) -> outside.AssessRisk:
-    order = runner.new_order_id()
-    return outside.AssessRisk(key=order, order_id=order, person=runner.person(), total=runner.money(1000), country="GB")
-
-
 PAYMENT = (
     Check("A payment can be authorized", _authorize),
     Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
@@ -198,9 +193,4 @@ PAYMENT = (
     Check.status_lookup(_authorize_request),
     Check("Status lookups work for captures, refunds and voids", _check_status_lookups),
     Check.authentication(_authorize_request),
-)
-RISK = (
-    Check("An order can be assessed", lambda runner: runner.expect(_assessment_request(runner), outside.RiskVerdict)),
-    Check.idempotency("Risk assessments are idempotent", _assessment_request),
-    Check.authentication(_assessment_request),
 )
