@@ -6,8 +6,7 @@ from typing import Annotated
 import typer
 
 from orderwright.application.api.scopes import Scope
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 
 app = group("tokens", "Manage the bearer tokens of the HTTP API.")

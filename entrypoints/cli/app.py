@@ -96,13 +96,6 @@ def root(
     """Declare the options that precede the command name."""
 
 
-def group(name: str, description: str) -> typer.Typer:
-    """Register and return a command group."""
-    subcommands = typer.Typer(cls=Group, help=description, no_args_is_help=True)
-    app.add_typer(subcommands, name=name)
-    return subcommands
-
-
 def app_for(arguments: Sequence[str]) -> typer.Typer:
     """Return the application with only the command or group that the first argument names.
 

@@ -4,9 +4,8 @@ from typing import Annotated, Literal
 
 import typer
 
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_period
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 
 app = group("audit", "Export the audit log.")
 

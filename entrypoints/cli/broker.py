@@ -5,8 +5,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.output import emit_object
 

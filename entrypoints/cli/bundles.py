@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.application.stock_and_cancellation_csv import parse_units
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import checked_id
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import DryRun
 

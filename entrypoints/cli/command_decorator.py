@@ -1,4 +1,4 @@
-"""The `command` decorator, which defines a CLI command, and the `Cli` context object passed to each command.
+"""`command` and `group`, which define the CLI's commands, and the `Cli` context object passed to each command.
 
 The decorator adds shared options such as `--data-dir`, `--config` and `--output`, uses the function's return value as
 the exit code, and reports expected errors without a traceback.
@@ -22,7 +22,8 @@ import typer
 from orderwright.application.time_input import parse_seconds
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.cli import exit_codes
-from orderwright.entrypoints.cli.app import Command
+from orderwright.entrypoints.cli.app import Command, Group
+from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.output import Format, Row, cell, emit_object, emit_rows
 
 if TYPE_CHECKING:
@@ -183,6 +184,13 @@ class Cli:
 
 
 CommandFunction = Callable[..., int | None]
+
+
+def group(name: str, description: str) -> typer.Typer:
+    """Register and return a command group."""
+    subcommands = typer.Typer(cls=Group, help=description, no_args_is_help=True)
+    root.add_typer(subcommands, name=name)
+    return subcommands
 
 
 def command(

@@ -5,8 +5,7 @@ from typing import Annotated
 
 import typer
 
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 
 config = group("config", "Show the startup configuration.")
 schemas = group("schemas", "Export JSON Schemas of orders and events. Works offline.")

@@ -9,9 +9,8 @@ import typer
 
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import current_operator, parse_id
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.output import progress, to_json
 from orderwright.entrypoints.cli.signals import stopping

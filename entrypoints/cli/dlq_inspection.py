@@ -14,8 +14,7 @@ import typer
 
 from orderwright.application.queries.display_formatting import counted
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import to_json
 

@@ -14,9 +14,8 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_id
-from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.command_decorator import GATEWAY_OPTIONS, Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.output import cell
 

@@ -10,7 +10,8 @@ from typing import Annotated
 import typer
 
 from orderwright.application.diagnostics import heartbeat_probes
-from orderwright.entrypoints.cli.app import Command, group
+from orderwright.entrypoints.cli.app import Command
+from orderwright.entrypoints.cli.command_decorator import group
 
 app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")
 

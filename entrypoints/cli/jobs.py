@@ -7,9 +7,8 @@ import typer
 
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.core.jobs import JobRow
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_id
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.output import progress
 

@@ -5,8 +5,7 @@ A lease is a distributed lock with a timeout.
 
 from dataclasses import asdict
 
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 
 app = group("leases", "Show which process owns each lease (a distributed lock with a timeout).")
 

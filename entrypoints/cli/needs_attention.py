@@ -10,9 +10,8 @@ import typer
 
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.process.core.attention_item import Condition, Item, Kind
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_note
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.output import cell, in_time_zone
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute

@@ -13,9 +13,8 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.domain.process.edits.rules import revision
 from orderwright.domain.values import NO_ADDRESS, by_line
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import AsOfOption, OrderId, encode_prefix, parse_as_of_option, parse_id
-from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
+from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.jobs import job_row
 from orderwright.entrypoints.cli.needs_attention import item_row, print_items

@@ -10,9 +10,8 @@ import msgspec
 import typer
 
 from orderwright.entrypoints.cli.app import app as root
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.process_tuning import tune_gc
 

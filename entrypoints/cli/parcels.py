@@ -8,9 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.domain.shipping import CustomsEntry
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import OrderId, checked_id, parse_lines
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, execute_rows, report
 

@@ -5,9 +5,8 @@ from typing import Annotated
 import typer
 
 from orderwright.domain.payment.events import RefundReason
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, apply, execute, report
 

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from orderwright.entrypoints.cli.app import app as root
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.output import progress
 from orderwright.entrypoints.cli.signals import stopping

@@ -10,9 +10,8 @@ import typer
 from orderwright.domain.returns import ReturnReason, ReturnStatus
 from orderwright.domain.values import format_money
 from orderwright.entrypoints.cli import refund_and_exchange_options as settlement
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import Note, OrderId, checked_id, parse_id, parse_lines, parse_note
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.parcel_printing import write_document
 from orderwright.entrypoints.cli.write_commands import WRITE_OPTIONS, execute

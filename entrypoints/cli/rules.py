@@ -8,8 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from orderwright.application.queries.display_formatting import counted
-from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, usage_errors
 
 if TYPE_CHECKING:

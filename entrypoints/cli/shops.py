@@ -10,10 +10,9 @@ import typer
 
 from orderwright.domain.errors import BreakerOpen
 from orderwright.entrypoints.cli.app import app as root
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import parse_time_option
 from orderwright.entrypoints.cli.background_processes import PROCESS_OPTIONS, serve
-from orderwright.entrypoints.cli.command_decorator import Cli, command
+from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.write_commands import DryRun
 

@@ -14,7 +14,6 @@ from orderwright.application.files.csv_reader import normalize_header
 from orderwright.application.stock_and_cancellation_csv import REASON, StockRow, StockTable, merge_rows, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.arguments import (
     AsOfOption,
     Reason,
@@ -23,7 +22,7 @@ from orderwright.entrypoints.cli.arguments import (
     parse_id,
     required_reason,
 )
-from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command
+from orderwright.entrypoints.cli.command_decorator import Cli, MinPosition, command, group
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage, usage_errors
 from orderwright.entrypoints.cli.write_commands import (
     DRY_RUN_OPTION,
