@@ -20,7 +20,7 @@ from orderwright.application.ports.store import AppendRequest, JobDisposition, L
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, StepFailed, steps
+from orderwright.domain.process import OrderView, Policy, ServiceMessageReceived, steps
 from orderwright.domain.process.core.jobs import DesiredJob, Job, JobKey, Step
 from orderwright.domain.process.custom_steps.progress import task_of
 from orderwright.domain.process.orders.notifications import needs_promise_date
@@ -379,18 +379,10 @@ class _OrderRunner:
     def _give_up(self, job: Job, decision: GiveUp) -> None:
         if decision.unknown:
             self._apply(steps.record_unknown_outcome(self._view, job, decision.reason, self._context.now))
-        key = job.key
-        failed = StepFailed(
-            step=key.step,
-            part=key.part,
-            ordinal=key.ordinal,
-            attempts=job.attempts,
-            reason=decision.reason,
-            at=self._context.now,
-            unknown=decision.unknown or steps.may_have_taken_effect(self._view, job),
-        )
-        self._apply(StepResult(changes=((processes.process_stream(key.order_id), (failed,)),)))
-        self._failures[key] = decision
+        is_unknown = decision.unknown or steps.may_have_taken_effect(self._view, job)
+        failed = GiveUp(reason=decision.reason, unknown=is_unknown).to_event(job, self._context.now)
+        self._apply(StepResult(changes=((processes.process_stream(job.key.order_id), (failed,)),)))
+        self._failures[job.key] = decision
 
     def _disposition(self, job: Job, required: Collection[JobKey]) -> JobDisposition:
         key, epoch = job.key, job.epoch

@@ -19,6 +19,7 @@ from pathlib import PurePath
 from traceback import walk_tb
 
 from orderwright.domain import errors
+from orderwright.domain.process import StepFailed
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.job_dependencies import dependency_of
@@ -49,6 +50,17 @@ class GiveUp:
 
     reason: str
     unknown: bool = False
+
+    def to_event(self, job: Job, at: datetime) -> StepFailed:
+        return StepFailed(
+            step=job.key.step,
+            part=job.key.part,
+            ordinal=job.key.ordinal,
+            attempts=job.attempts,
+            reason=self.reason,
+            at=at,
+            unknown=self.unknown,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

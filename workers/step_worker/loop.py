@@ -31,7 +31,7 @@ from orderwright.application.engine.order_runner import AdvanceResult, Inputs, R
 from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry, RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendRequest, AppendResult, EventReader, Meta
 from orderwright.domain.errors import Poison, StoreUnavailable, Transient
-from orderwright.domain.process import StepFailed, process_stream
+from orderwright.domain.process import process_stream
 from orderwright.domain.process.core.jobs import Job, Step
 from orderwright.domain.process.steps.job_dependencies import dependency_of, jobs_not_calling
 from orderwright.workers.step_worker.claimed_jobs import ClaimedJobs
@@ -342,7 +342,7 @@ def _quarantine_request(
     For a dead-lettered job, the request also stores a `StepFailed` event if the stream is readable. That event stops
     the processing of the order until an operator intervenes, for example by running `orderwright dlq retry`.
     """
-    failed = [_step_failed(job, decision, now) for job, decision in decisions if isinstance(decision, GiveUp)]
+    failed = [decision.to_event(job, now) for job, decision in decisions if isinstance(decision, GiveUp)]
     stream = process_stream(order_id)
     version = _stream_version(reader, stream) if failed else None
     cause = decisions[0][0]
@@ -352,19 +352,6 @@ def _quarantine_request(
         events=() if version is None else [(stream, event) for event in failed],
         meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
         settled=[failure_disposition(decision, job) for job, decision in decisions],
-    )
-
-
-def _step_failed(job: Job, decision: GiveUp, now: datetime) -> StepFailed:
-    key = job.key
-    return StepFailed(
-        step=key.step,
-        part=key.part,
-        ordinal=key.ordinal,
-        attempts=job.attempts,
-        reason=decision.reason,
-        at=now,
-        unknown=decision.unknown,
     )
 
 
