@@ -1,13 +1,13 @@
 """Find differences between the pipeline's own records and external records.
 
-This module compares recorded stock levels with the orders and with a physical stock count. The modules `payments` and
-`provider_payments` compare recorded payments with the payment gateway's transactions.
+This module compares recorded payments with the payment gateway's transactions. It also compares recorded stock levels
+with a physical stock count.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import chain
 from typing import Protocol, get_args
 
@@ -17,11 +17,19 @@ from orderwright.application.feed.reader import Progress
 from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
-from orderwright.application.reconcile.payments import ORDERS_PER_READ
+from orderwright.application.reconcile.payments import (
+    ORDERS_PER_READ,
+    ExportReconciler,
+    PaymentReconciler,
+    ReadLedger,
+    RecentOperations,
+)
+from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
 from orderwright.application.reconcile.stock import RecentStockReconciler, reconcile_stock
 from orderwright.domain import stock as stocks
 from orderwright.domain.process.core.restore import Restore
-from orderwright.domain.reconciliation.ledgers import Difference
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment
+from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
 from orderwright.domain.reconciliation.orders import CHECKED_AFTER, order_differences
 from orderwright.domain.reconciliation.transfers import TransferReconciler
 from orderwright.domain.streams import require_order_id, warehouse_and_sku
@@ -33,7 +41,7 @@ class ReconciledStore(QueryStore, HistoryStore, Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReconciliationQuery:
-    """Reconciles stock, and holds the stores that the payment reconcilers read."""
+    """Creates reconcilers. A payment reconciler's totals are complete only after its `compare()` is fully iterated."""
 
     store: ReconciledStore
     bindings: PaymentBindings
@@ -44,6 +52,24 @@ class ReconciliationQuery:
         """Return `since`, or an earlier time if a restore in the period may have lost earlier events."""
         restore = self.latest_restore()
         return min(since, restore.since) if restore and restore.at >= since else since
+
+    def operations(self, read_ledger: ReadLedger, since: datetime, *, is_file: bool) -> RecentOperations:
+        return RecentOperations(self.store, read_ledger, since, is_file)
+
+    def provider(
+        self, listing: PaymentListing, since: datetime | None, grace: timedelta, on_progress: Progress
+    ) -> ProviderReconciler:
+        return ProviderReconciler(self.store, self.bindings, listing, since, grace, on_progress)
+
+    def statement(
+        self, pages: Iterator[Sequence[LedgerEntry]] | RecentOperations, grace: timedelta, on_progress: Progress
+    ) -> PaymentReconciler:
+        return PaymentReconciler(self.store, pages, grace_period=grace, on_progress=on_progress)
+
+    def export(
+        self, payments: Iterator[ExportedPayment], on_progress: Progress, *, skip_older_events: bool
+    ) -> ExportReconciler:
+        return ExportReconciler(self.store, payments, on_progress, skip_older_events)
 
     def stock(
         self, counted: Mapping[str, int] | None, since: datetime | None, on_progress: Progress

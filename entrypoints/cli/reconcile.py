@@ -223,14 +223,12 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
 
 def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
     """Yield payment differences, then append the totals to `summary_lines`."""
-    from orderwright.application.reconcile.payments import PaymentReconciler, RecentOperations
-
-    store = runtime.queries.reconciliation.store
+    query = runtime.queries.reconciliation
     hints = set[str]()  # a period reads the file more than once
     read_ledger = partial(runtime.gateway.statement, scope.statement, on_incomplete=partial(hints.add, INCOMPLETE))
-    recent = RecentOperations(store, read_ledger, scope.since, is_file=bool(scope.statement)) if scope.since else None
+    recent = query.operations(read_ledger, scope.since, is_file=scope.statement is not None) if scope.since else None
     with progress("reading payments") as show:
-        money = PaymentReconciler(store, recent or read_ledger(), scope.timeout, show)
+        money = query.statement(recent or read_ledger(), scope.timeout, show)
         for difference in money.compare():
             if scope.statement and difference.kind == "unknown there":
                 hints.add(MAYBE_INCOMPLETE)
@@ -251,13 +249,10 @@ def _compare_ledger(runtime: "Runtime", scope: _Scope, summary_lines: list[str])
 
 
 def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str]) -> Iterator["Difference"]:
-    from orderwright.application.reconcile.provider_payments import ProviderReconciler
-
     query = runtime.queries.reconciliation
     created = datetime.now(UTC) - timedelta(days=scope.days) if scope.days else None
     with progress("reading payments") as show:
-        listing = runtime.gateway.payment_listing(query.bindings)
-        comparison = ProviderReconciler(query.store, query.bindings, listing, created, scope.timeout, show)
+        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), created, scope.timeout, show)
         differences = comparison.compare_changes(scope.since) if scope.since else comparison.compare()
         yield from _suggest_sync(differences, summary_lines)
     summary_lines.append(f"{comparison.compared} payments at Stripe compared")
@@ -266,11 +261,9 @@ def _compare_provider(runtime: "Runtime", scope: _Scope, summary_lines: list[str
 def _compare_export(
     runtime: "Runtime", export: Iterator["ExportedPayment"], since: datetime | None, summary_lines: list[str]
 ) -> Iterator["Difference"]:
-    from orderwright.application.reconcile.payments import ExportReconciler
 
-    store = runtime.queries.reconciliation.store
     with progress("reading payments") as show:
-        comparison = ExportReconciler(store, export, show, skip_older_events=since is not None)
+        comparison = runtime.queries.reconciliation.export(export, show, skip_older_events=since is not None)
         yield from _suggest_sync(comparison.compare(), summary_lines)
     summary_lines.append(f"{comparison.compared} payments of the export compared")
 
