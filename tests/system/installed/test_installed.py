@@ -49,6 +49,7 @@ def test_sdist_builds_a_wheel_with_the_same_files(wheel: Path, tmp_path: Path) -
 
     (archive,) = SdistBuilder(str(ROOT)).build(directory=str(tmp_path))
     with tarfile.open(archive) as packed:
+        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Python 3.12 warns without a filter
         packed.extractall(tmp_path)
     (unpacked,) = (path for path in tmp_path.iterdir() if path.is_dir())
     (rebuilt,) = WheelBuilder(str(unpacked)).build(directory=str(tmp_path))
