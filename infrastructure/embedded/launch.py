@@ -29,6 +29,8 @@ from orderwright.infrastructure.embedded.waiting import wait_until
 SUPERUSER = "postgres"
 RETRY_PAUSE_S = 0.25
 SETTINGS = {
+    "listen_addresses": "",
+    "port": "5432",  # without TCP, only used in the socket's file name
     "shared_buffers": "128MB",
     "max_connections": "100",
     "max_locks_per_transaction": "256",
@@ -54,11 +56,6 @@ INITDB_FLAGS = [
 ORPHAN_ERRORS = re.compile(
     r"pre-existing shared memory block|lock file .* already exists|is still in use", re.IGNORECASE
 )
-PORT_ERRORS = re.compile(r"could not bind|Address already in use|could not create any TCP/IP sockets", re.IGNORECASE)
-
-
-class PortBusy(Misconfigured):
-    """Another program listens on the port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,18 +65,10 @@ class Launch:
     layout: Layout
     binaries: Binaries
     account: Account
-    port: int
-    listen_tcp: bool
     settings: Mapping[str, str]
 
     def arguments(self, socket_directory: Path) -> list[str]:
-        settings = {
-            **SETTINGS,
-            "listen_addresses": "127.0.0.1" if self.listen_tcp else "",
-            "port": str(self.port),
-            "unix_socket_directories": str(socket_directory),
-            **self.settings,
-        }
+        settings = {"unix_socket_directories": str(socket_directory), **self.settings}
         flags = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
         return self.account.command(self.binaries.postgres, "-D", self.layout.data, *flags)
 
@@ -147,14 +136,15 @@ def start_server(launch: Launch, *, timeout_s: float) -> subprocess.Popen[bytes]
                 child.wait(timeout=10)
             raise Misconfigured(f"PostgreSQL was not ready within {timeout_s:.0f} s; see {launch.layout.log}.")
         if not ORPHAN_ERRORS.search(log_output) or time.monotonic() > deadline:
-            raise _startup_error(launch, log_output)
+            raise Misconfigured(f"PostgreSQL did not start: {_last_error(log_output)} See {launch.layout.log}.")
         time.sleep(RETRY_PAUSE_S)
 
 
 def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
     account = launch.account
     sockets = launch.layout.socket_directory(account)
-    (sockets / f".s.PGSQL.{launch.port}.lock").unlink(missing_ok=True)  # stale: no other server uses this directory
+    socket_lock = sockets / f".s.PGSQL.{launch.settings['port']}.lock"
+    socket_lock.unlink(missing_ok=True)  # stale: no other server uses this directory
     command = launch.arguments(sockets)
     stale_pid = find_stale_pid(launch.layout)
     try:
@@ -194,14 +184,6 @@ def _became_ready(layout: Layout, child: subprocess.Popen[bytes], *, timeout_s: 
 
     wait_until(lambda: child.poll() is not None or is_ready(), timeout_s=timeout_s)
     return child.poll() is None and is_ready()
-
-
-def _startup_error(launch: Launch, log_output: str) -> Misconfigured:
-    if PORT_ERRORS.search(log_output):
-        return PortBusy(
-            f"Port {launch.port} on 127.0.0.1 is busy: stop the program that uses it, or choose another port."
-        )
-    return Misconfigured(f"PostgreSQL did not start: {_last_error(log_output)} See {launch.layout.log}.")
 
 
 def _last_error(text: str) -> str:

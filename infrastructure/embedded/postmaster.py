@@ -22,7 +22,6 @@ class Postmaster:
     process: Process
     port: int
     socket_directory: Path
-    tcp_address: str
     ready: bool
 
     @property
@@ -57,7 +56,6 @@ def find_postmaster(layout: Layout) -> Postmaster | None:
         process=process,
         port=_number(lines, 3),
         socket_directory=Path(_text(lines, 4)),
-        tcp_address=_text(lines, 5),
         ready=_text(lines, 7) in {"ready", "standby"},
     )
 

@@ -5,7 +5,6 @@ If the owner dies, the next process that tries to start the server becomes the n
 """
 
 import os
-import socket
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -19,27 +18,24 @@ from psycopg.conninfo import make_conninfo
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout
-from orderwright.infrastructure.embedded.launch import SUPERUSER, Launch, PortBusy, make_cluster, start_server
-from orderwright.infrastructure.embedded.os_account import Account, choose_account
+from orderwright.infrastructure.embedded.launch import SETTINGS, SUPERUSER, Launch, make_cluster, start_server
+from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
 from orderwright.infrastructure.embedded.waiting import wait_until
 
 DATABASE = "orderwright"
-SOCKET_PORT = 5432  # without TCP, only used in the socket's file name
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 20.0
-PORT_ATTEMPTS = 5
 NOT_DURABLE = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerAddress:
-    """Connection details for the server's Unix socket and, if enabled, TCP on 127.0.0.1."""
+    """Connection details for the server's Unix socket."""
 
     socket_directory: Path
     port: int
-    listens_on_tcp: bool
     password: str = field(repr=False)
 
     @property
@@ -47,17 +43,10 @@ class ServerAddress:
         """The DSN for the Unix socket."""
         return self.dsn_for(DATABASE)
 
-    @property
-    def tcp_dsn(self) -> str:
-        """The DSN for 127.0.0.1, for clients that do not support Unix sockets."""
-        if not self.listens_on_tcp:
-            raise Misconfigured("The embedded PostgreSQL server was started without TCP, so it has no port.")
-        return self.dsn_for(DATABASE, host="127.0.0.1")
-
-    def dsn_for(self, database: str, *, host: str | None = None) -> str:
+    def dsn_for(self, database: str) -> str:
         """Build a DSN with timeouts, which libpq does not set by default."""
         return make_conninfo(
-            host=host or str(self.socket_directory),
+            host=str(self.socket_directory),
             port=self.port,
             user=SUPERUSER,
             password=self.password,
@@ -85,17 +74,13 @@ class EmbeddedPostgres:
         self,
         directory: Path,
         *,
-        listen_tcp: bool = False,
-        port: int | None = None,
         durable: bool = True,
         settings: Mapping[str, str] | None = None,
         binaries: Binaries | None = None,
     ) -> None:
         self._layout = Layout(Path(os.path.abspath(directory)))  # noqa: PTH100 - resolve() would follow links
-        self._listen_tcp = listen_tcp
-        self._port = port
         self._durable = durable
-        self._settings = {**({} if durable else NOT_DURABLE), **(settings or {})}
+        self._settings = {**SETTINGS, **({} if durable else NOT_DURABLE), **(settings or {})}
         self._binaries = binaries
         self.owns = False  # whether this instance owns the server, so that `stop` shuts it down
         self._child: Popen[bytes] | None = None
@@ -151,7 +136,9 @@ class EmbeddedPostgres:
             self._become_owner()
         elif self._layout.owner() is None:
             self._become_owner()
-        address = self._address(server)
+        address = ServerAddress(
+            socket_directory=server.socket_directory, port=server.port, password=self._layout.password()
+        )
         _create_database(address)
         return address
 
@@ -177,35 +164,12 @@ class EmbeddedPostgres:
         if self._child is not None:  # wait for a recently killed child to exit, so that it does not remain a zombie
             with suppress(TimeoutExpired):
                 self._child.wait(timeout=STOP_TIMEOUT_S)
-        self._child = self._launch(binaries, account)
+        launch = Launch(layout=self._layout, binaries=binaries, account=account, settings=self._settings)
+        self._child = start_server(launch, timeout_s=START_TIMEOUT_S)
         server = find_postmaster(self._layout)
         if server is None:
             raise Misconfigured(f"PostgreSQL exited immediately after startup; see {self._layout.log}.")
         return server
-
-    def _launch(self, binaries: Binaries, account: Account) -> Popen[bytes]:
-        """Start the server. If another process takes an automatically chosen port first, retry with a new one."""
-        attempt = 1
-        while True:
-            launch = Launch(
-                layout=self._layout,
-                binaries=binaries,
-                account=account,
-                port=self._choose_port(),
-                listen_tcp=self._listen_tcp,
-                settings=self._settings,
-            )
-            try:
-                return start_server(launch, timeout_s=START_TIMEOUT_S)
-            except PortBusy:
-                if self._port is not None or attempt == PORT_ATTEMPTS:
-                    raise
-                attempt += 1
-
-    def _choose_port(self) -> int:
-        if self._port is not None:
-            return self._port
-        return free_port() if self._listen_tcp else SOCKET_PORT
 
     def _check_major_version(self, binaries: Binaries) -> None:
         data_major = self._layout.major()
@@ -215,19 +179,6 @@ class EmbeddedPostgres:
                 f"PostgreSQL {binaries.major}: install PostgreSQL {data_major}. To start with an empty database "
                 "instead, move the data directory elsewhere."
             )
-
-    def _address(self, server: Postmaster) -> ServerAddress:
-        if self._listen_tcp and not server.tcp_address:
-            raise Misconfigured(
-                f"A TCP port was requested, but the embedded PostgreSQL server in {self._layout.directory} already "
-                "runs without TCP. Stop the server, then try again."
-            )
-        return ServerAddress(
-            socket_directory=server.socket_directory,
-            port=server.port,
-            listens_on_tcp=bool(server.tcp_address),
-            password=self._layout.password(),
-        )
 
     def _become_owner(self) -> None:
         process = find_process(os.getpid())
@@ -239,13 +190,6 @@ class EmbeddedPostgres:
         """Reap the child process if it has exited."""
         if self._child is not None and self._child.poll() is not None:
             self._child = None
-
-
-def free_port() -> int:
-    """Return a currently unused TCP port on 127.0.0.1."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
 
 
 def _create_database(address: ServerAddress) -> None:

@@ -21,6 +21,7 @@ from psycopg.conninfo import make_conninfo
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.binaries import Binaries
 from tests.kit.faults import signals
+from tests.kit.servers.embedded_tcp import tcp_dsn, tcp_settings
 from tests.kit.servers.ports import reserve_port
 from tests.kit.waiting import await_that
 
@@ -37,8 +38,10 @@ class Cluster:
         binaries: Binaries | None = None,
     ) -> None:
         self.port = port or reserve_port()
-        self._server = EmbeddedPostgres(folder, listen_tcp=True, port=self.port, settings=settings, binaries=binaries)
-        self.dsn = self._server.start().tcp_dsn
+        self._server = EmbeddedPostgres(
+            folder, settings={**tcp_settings(self.port), **(settings or {})}, binaries=binaries
+        )
+        self.dsn = tcp_dsn(self._server.start())
         self.folder = folder
 
     @property
@@ -51,7 +54,7 @@ class Cluster:
         return self._server.status().running
 
     def start(self) -> None:
-        assert self._server.start().tcp_dsn == self.dsn
+        assert tcp_dsn(self._server.start()) == self.dsn
 
     def stop(self, *, immediate: bool = False) -> None:
         """Stop like `pg_ctl stop -m fast`, or like `-m immediate`, which forces crash recovery."""

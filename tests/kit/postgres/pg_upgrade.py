@@ -15,6 +15,7 @@ from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.os_account import choose_account
 from tests.kit.docs.page import Page
 from tests.kit.postgres.backups import as_server_account, contents, execute, run_script
+from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.waiting import await_that
 
 SCHEMAS = ("public", "orderwright")
@@ -57,7 +58,7 @@ def running(directory: Path, binaries: Binaries | None = None, **settings: str) 
     directory.mkdir(exist_ok=True)
     (directory / "password").write_text(PASSWORD)
     settings["full_page_writes"] = "on"  # for base backups
-    with EmbeddedPostgres(directory, listen_tcp=True, durable=False, settings=settings, binaries=binaries) as address:
+    with EmbeddedPostgres(directory, durable=False, settings=tcp_settings() | settings, binaries=binaries) as address:
         await_that(lambda: execute(address.dsn, "SELECT pg_is_in_recovery()") == [(False,)], within_s=60)
         yield Server(directory, address.dsn)
 

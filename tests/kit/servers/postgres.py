@@ -18,6 +18,7 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
+from tests.kit.servers.embedded_tcp import tcp_settings
 
 DATABASE_URL_ENV = "ORDERWRIGHT_TEST_DATABASE_URL"
 RAM_DISK = "/dev/shm"
@@ -100,7 +101,7 @@ def postgres_server_in(folder: Path) -> Iterator[PostgresServer]:
         with external_server() as server:
             yield server
         return
-    with EmbeddedPostgres(folder, durable=False, listen_tcp=True) as address:
+    with EmbeddedPostgres(folder, durable=False, settings=tcp_settings()) as address:
         use_cheap_password_hash(address.dsn)
         yield PostgresServer(address.dsn)
 

@@ -22,6 +22,7 @@ import pytest
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries, inspect, system_directories
 from tests.kit.servers import containers
+from tests.kit.servers.embedded_tcp import tcp_settings
 from tests.kit.servers.postgres import DATABASE_URL_ENV, PostgresServer, external_server, use_cheap_password_hash
 from tests.kit.servers.rabbitmq import RabbitNode, find_server_script, required_script
 
@@ -124,7 +125,7 @@ def postgres_in(folder: Path) -> Iterator[PostgresServer]:
             yield server
     else:
         binaries = local_postgres() if kind == "local" else None
-        with EmbeddedPostgres(folder, durable=False, listen_tcp=True, binaries=binaries) as address:
+        with EmbeddedPostgres(folder, durable=False, settings=tcp_settings(), binaries=binaries) as address:
             use_cheap_password_hash(address.dsn)
             yield PostgresServer(address.dsn)
 

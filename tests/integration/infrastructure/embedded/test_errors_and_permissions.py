@@ -13,6 +13,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries, conda_forge, find_binaries, os_account
+from tests.kit.servers.embedded_tcp import tcp_dsn, tcp_settings
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
 NOBODY = 65534
@@ -20,7 +21,7 @@ NOBODY = 65534
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[EmbeddedPostgres]:
-    embedded = EmbeddedPostgres(tmp_path / "server", listen_tcp=True)
+    embedded = EmbeddedPostgres(tmp_path / "server", settings=tcp_settings())
     yield embedded
     embedded.stop()
 
@@ -53,8 +54,8 @@ def test_busy_port_is_reported(tmp_path: Path) -> None:
         other.bind(("127.0.0.1", 0))
         other.listen()
         port = other.getsockname()[1]
-        with pytest.raises(Misconfigured, match=f"Port {port} on 127.0.0.1 is busy"):
-            EmbeddedPostgres(tmp_path / "server", listen_tcp=True, port=port).start()
+        with pytest.raises(Misconfigured, match="did not start: could not create any TCP/IP sockets"):
+            EmbeddedPostgres(tmp_path / "server", settings=tcp_settings(port)).start()
 
 
 def test_data_of_another_major_version_is_rejected(server: EmbeddedPostgres, tmp_path: Path) -> None:
@@ -75,14 +76,6 @@ def test_data_directory_with_unrelated_files_is_rejected(server: EmbeddedPostgre
 def test_unknown_postgres_setting_is_reported(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match=r"did not start: .*nonsense.*postgres\.log"):
         EmbeddedPostgres(tmp_path / "server", settings={"nonsense": "1"}).start()
-
-
-def test_attaching_cannot_enable_tcp(tmp_path: Path) -> None:
-    with EmbeddedPostgres(tmp_path / "server") as address:
-        with pytest.raises(Misconfigured, match="runs without TCP"):
-            EmbeddedPostgres(tmp_path / "server", listen_tcp=True).start()
-        with pytest.raises(Misconfigured, match="without TCP"):
-            _ = address.tcp_dsn
 
 
 def test_server_starts_in_a_directory_with_a_comma(public_directory: Path) -> None:
@@ -122,7 +115,7 @@ def test_server_files_are_accessible_only_to_their_owner(server: EmbeddedPostgre
 
 def test_wrong_password_is_rejected_on_the_socket_and_over_tcp(server: EmbeddedPostgres) -> None:
     address = server.start()
-    for dsn in (address.dsn, address.tcp_dsn):
+    for dsn in (address.dsn, tcp_dsn(address)):
         with pytest.raises(psycopg.OperationalError, match="password authentication failed"):
             psycopg.connect(dsn, password="guess")
 
