@@ -1,1 +1,1 @@
-"""Building blocks for concurrent and repeated work: backoff, batches, greenlets, jitter and caching."""
+"""Building blocks for concurrent and repeated work: backoff, batches, greenlets, jitter, caching, polling and locks."""

@@ -1,11 +1,11 @@
 """`orderwright projections` and `orderwright replay`: monitor, manage and rebuild the read models."""
 
 from dataclasses import asdict
-from time import monotonic, sleep
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.entrypoints.cli.app import app as root
 from orderwright.entrypoints.cli.command_decorator import Cli, command, group
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, PARTIAL, Usage
@@ -250,12 +250,10 @@ def replay(
 
 
 def _wait_for_repartition(projections: "Projections", names: list[str] | None, wait_s: float) -> bool:
-    deadline = monotonic() + wait_s
-    while monotonic() < deadline:
-        if all(projection.wanted is None for projection in projections.status(names)):
-            return True
-        sleep(POLL_INTERVAL_S)
-    return False
+    def is_done() -> bool:
+        return all(projection.wanted is None for projection in projections.status(names))
+
+    return wait_s > 0 and wait_until(is_done, timeout_s=wait_s, interval_s=POLL_INTERVAL_S)
 
 
 def _describe_change(table: str, example: dict[str, Any]) -> dict[str, str]:

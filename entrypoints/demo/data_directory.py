@@ -6,13 +6,14 @@ contains files but no marker file, the demo refuses to use that directory.
 
 import fcntl
 import shutil
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
 from pydantic import SecretStr
 
+from orderwright.application.concurrency.file_lock import try_lock
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.application.settings.startup_settings import DEV_LOCK_FILE, Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import stop_left_behind
@@ -39,9 +40,10 @@ def fresh_demo_directory(directory: Path) -> Iterator[Path]:
     _require_demo_directory(directory)
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / MARKER_FILE).open("ab") as marker, (directory / "users.lock").open("ab") as users:
-        if not _try_lock(marker.fileno()):
+        if not try_lock(marker.fileno()):
             raise Misconfigured(f"a demo is already running in {directory}: stop it, or choose another --data-dir")
-        if not _wait_for_lock(users.fileno()):
+        # The child processes of a killed run need time to exit.
+        if not wait_until(lambda: try_lock(users.fileno()), timeout_s=EXIT_TIMEOUT_S):
             raise Misconfigured(f"another program is using {directory}: stop it, or choose another --data-dir")
         stop_left_behind(directory / POSTGRES_DIR)
         for name in GENERATED_PATHS:
@@ -55,13 +57,13 @@ def lock_dev_directory(directory: Path) -> Iterator[None]:
     """Lock the directory for `dev`. Raises `Misconfigured` if another `dev` or a demo is using it."""
     directory.mkdir(parents=True, exist_ok=True)
     with (directory / DEV_LOCK_FILE).open("ab") as dev_lock:
-        if not _try_lock(dev_lock.fileno()):
+        if not try_lock(dev_lock.fileno()):
             raise Misconfigured(
                 f"orderwright dev is already running in {directory}: stop it, or choose another --data-dir"
             )
         if (directory / MARKER_FILE).exists():
             with (directory / MARKER_FILE).open("ab") as marker:
-                if not _try_lock(marker.fileno()):
+                if not try_lock(marker.fileno()):
                     raise Misconfigured(f"a demo is running in {directory}: stop it, or choose another --data-dir")
         (directory / "simulator.port").unlink(missing_ok=True)
         yield
@@ -103,7 +105,7 @@ def is_dev_running(directory: Path) -> bool:
     """Return whether `dev` is running in this directory."""
     try:
         with (directory / DEV_LOCK_FILE).open("rb") as dev_lock:
-            return not _try_lock(dev_lock.fileno())
+            return not try_lock(dev_lock.fileno())
     except OSError:
         return False
 
@@ -116,24 +118,6 @@ def _require_demo_directory(directory: Path) -> None:
             f"{directory} contains non-demo files, and running the demo there could delete them: choose another "
             "--data-dir"
         )
-
-
-def _wait_for_lock(descriptor: int) -> bool:
-    """Wait for a file lock, giving the child processes of a killed run time to exit. Return False on timeout."""
-    deadline = time.monotonic() + EXIT_TIMEOUT_S
-    while not _try_lock(descriptor):
-        if time.monotonic() > deadline:
-            return False
-        time.sleep(0.1)
-    return True
-
-
-def _try_lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def _remove(path: Path) -> None:

@@ -11,7 +11,6 @@ A socket's path must be short. It also must not contain a comma, which PostgreSQ
 If the full path of `run/` breaks either rule, the socket goes in a temporary directory instead.
 """
 
-import fcntl
 import hashlib
 import json
 import os
@@ -23,10 +22,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from orderwright.application.concurrency.file_lock import try_lock
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.pid_lookup import Process, find_process
-from orderwright.infrastructure.embedded.waiting import wait_until
 
 LONGEST_SOCKET_PATH = 103  # the limit on macOS; Linux allows 107 bytes
 LONGEST_SOCKET_NAME = ".s.PGSQL.65535"
@@ -141,12 +141,3 @@ def _write_private(path: Path, text: str) -> None:
     with os.fdopen(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="ascii") as file:
         file.write(text)
     temporary.replace(path)
-
-
-def try_lock(descriptor: int) -> bool:
-    """Lock a file exclusively without waiting. Return False if another descriptor holds a lock on it."""
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True

@@ -19,12 +19,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout
 from orderwright.infrastructure.embedded.os_account import Account
 from orderwright.infrastructure.embedded.postmaster import find_postmaster, find_stale_pid
-from orderwright.infrastructure.embedded.waiting import wait_until
 
 SUPERUSER = "postgres"
 RETRY_PAUSE_S = 0.25

@@ -15,6 +15,7 @@ import psycopg
 from psycopg import sql
 from psycopg.conninfo import make_conninfo
 
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from orderwright.infrastructure.embedded.directory_layout import Layout
@@ -22,7 +23,6 @@ from orderwright.infrastructure.embedded.launch import SETTINGS, SUPERUSER, Laun
 from orderwright.infrastructure.embedded.os_account import choose_account
 from orderwright.infrastructure.embedded.pid_lookup import find_process
 from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster
-from orderwright.infrastructure.embedded.waiting import wait_until
 
 DATABASE = "orderwright"
 START_TIMEOUT_S = 60.0

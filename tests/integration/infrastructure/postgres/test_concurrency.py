@@ -16,11 +16,11 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from orderwright.application.concurrency.waiting import wait_until
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.core.jobs import DesiredJob, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres
-from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
 from tests.kit.contracts.store_helpers import (
