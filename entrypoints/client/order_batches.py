@@ -6,6 +6,7 @@ import msgspec
 from msgspec import Raw
 
 from orderwright.application.api.submission import MAX_BATCH_ORDERS
+from orderwright.application.concurrency.batches import batches_by_bytes
 from orderwright.application.intake.accept import Refused
 from orderwright.application.submission import MAX_BYTES, Refusal, parse_order, unreadable
 from orderwright.application.submission.input_types import Document, to_json
@@ -14,17 +15,8 @@ from orderwright.application.submission.normalization import as_utf8
 
 def order_batches(orders: Iterable[Document]) -> Iterator[list[Raw | Refused]]:
     """Yield batches in input order. An order that is too large or is not JSON appears as `Refused`."""
-    batch: list[Raw | Refused] = []
-    size = 0
-    for item in map(_encode, orders):
-        length = len(item) if isinstance(item, Raw) else 0
-        if batch and (len(batch) == MAX_BATCH_ORDERS or size + length > MAX_BYTES):
-            yield batch
-            batch, size = [], 0
-        batch.append(item)
-        size += length
-    if batch:
-        yield batch
+    items = map(_encode, orders)
+    return batches_by_bytes(items, MAX_BATCH_ORDERS, MAX_BYTES, lambda item: len(item) if isinstance(item, Raw) else 0)
 
 
 def _encode(order: Document) -> Raw | Refused:

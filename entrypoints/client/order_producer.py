@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 from uuid import uuid4
 
 from orderwright.application.concurrency.backoff import Backoff
-from orderwright.application.concurrency.batches import batches
+from orderwright.application.concurrency.batches import batches, batches_by_bytes
 from orderwright.application.diagnostics.trace_context import trace_headers
 from orderwright.application.intake.accept import Outcome, Refused
 from orderwright.application.intake.reply_codec import decode_outcome
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
 BATCH_SIZE = 100
-BATCH_BYTES = 4_000_000
+BATCH_BYTES = 4_000_000  # so that large orders do not cause a timeout
 BROKER_SCHEMES = ("amqp", "amqps", "pgmq")
 
 
@@ -123,7 +123,8 @@ class OrderProducer:
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:
         validated = [_validate(order) for order in orders]
         valid = [document for document in validated if isinstance(document, bytes)]
-        outcomes = iter([outcome for chunk in _split_by_size(valid) for outcome in self._transport.submit(chunk)])
+        chunks = batches_by_bytes(valid, BATCH_SIZE, BATCH_BYTES, len)
+        outcomes = iter([outcome for chunk in chunks for outcome in self._transport.submit(chunk)])
         return [next(outcomes) if isinstance(document, bytes) else document for document in validated]
 
 
@@ -231,18 +232,6 @@ class BrokerTransport:
         if reply is not None:
             reply.set_result(inbound.body)
         inbound.ack()
-
-
-def _split_by_size(documents: Sequence[bytes]) -> Iterator[Sequence[bytes]]:
-    """Split documents into chunks of about `BATCH_BYTES`, so that large orders do not cause a timeout."""
-    chunk: list[bytes] = []
-    for document in documents:
-        if chunk and sum(map(len, chunk)) + len(document) > BATCH_BYTES:
-            yield chunk
-            chunk = []
-        chunk.append(document)
-    if chunk:
-        yield chunk
 
 
 def _validate(order: Document) -> bytes | Refused:
