@@ -259,7 +259,26 @@ class StockTransaction(Transaction, Protocol):
         """Make these orders' `allocate` jobs due after `delay`, except those already due, running or dead-lettered."""
 
 
-class JobQueue(Protocol):
+class LeaseOwnerRegistry(Protocol):
+    """The job queue operations that manage lease owners."""
+
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
+        """Register a lease owner for the duration `lease`."""
+
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
+        """Renew the lease. Return False if it has expired, in which case other workers may own its jobs."""
+
+    def clear_false_crashes(self, former: LeaseOwner) -> int:
+        """Report that an owner presumed dead is alive: release its jobs and undo the crashes counted against them."""
+
+    def release(self, holder: LeaseOwner) -> int:
+        """Release the owner's jobs, restore their attempts and unregister it. Return the number of jobs."""
+
+    def abandon(self, holder: LeaseOwner) -> None:
+        """Drop the owner locally without updating the store. Other processes detect that it is gone."""
+
+
+class JobQueue(LeaseOwnerRegistry, Protocol):
     """The job queue: jobs that are scheduled, due, running or dead-lettered. An expired owner claims nothing."""
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Job]:
@@ -298,15 +317,3 @@ class JobQueue(Protocol):
         The call is cheap while all owners are alive. `thorough` scans every claimed job, to also find owners that are
         no longer registered.
         """
-
-    def register(self, name: str, lease: timedelta) -> LeaseOwner:
-        """Register a lease owner for the duration `lease`."""
-
-    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
-        """Renew the lease. Return False if it has expired, in which case other workers may own its jobs."""
-
-    def clear_false_crashes(self, former: LeaseOwner) -> int:
-        """Report that an owner presumed dead is alive: release its jobs and undo the crashes counted against them."""
-
-    def release(self, holder: LeaseOwner) -> int:
-        """Release the owner's jobs, restore their attempts and unregister it. Return the number of jobs."""

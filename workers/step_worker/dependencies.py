@@ -19,11 +19,11 @@ from orderwright.domain.outside import Request
 from orderwright.domain.process.core.jobs import JobKey
 from orderwright.domain.process.core.restore import Restore
 from orderwright.workers.step_worker.broker_subscriptions import WakeUpSource
-from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
+from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
 
 
-class WorkerStore(TransactionalStore, JobQueue, LeaseOwnerRegistry, Protocol):
+class WorkerStore(TransactionalStore, JobQueue, Protocol):
     """The store operations that a step worker uses."""
 
     def release_untracked(self, holder: int, held: Iterable[tuple[JobKey, int]]) -> int: ...

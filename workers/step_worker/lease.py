@@ -7,30 +7,15 @@ other workers have taken over its jobs.
 import threading
 from collections.abc import Callable
 from datetime import timedelta
-from typing import Protocol
 
 import structlog
 
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.leases.manager import boot_clock
-from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.ports.store import LeaseOwner, LeaseOwnerRegistry
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()
-
-
-class LeaseOwnerRegistry(Protocol):
-    """The job queue operations that manage lease owners."""
-
-    def register(self, name: str, lease: timedelta) -> LeaseOwner: ...
-
-    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool: ...
-
-    def release(self, holder: LeaseOwner) -> int: ...
-
-    def abandon(self, holder: LeaseOwner) -> None: ...
-
-    def clear_false_crashes(self, former: LeaseOwner) -> int: ...
 
 
 class WorkerLease:
