@@ -72,11 +72,6 @@ class RetryPolicy:
     cap_s: float = 60.0
     deadline_s: float = 86_400.0
 
-    def of(self, step: Step) -> "RetryPolicy":
-        """Return this policy for every step."""
-        del step
-        return self
-
     def wait(self, attempts: int, random: Callable[[], float], at_least_s: float | None = None) -> timedelta:
         """Return the delay after `attempts` tries. `random` returns a value in [0, 1)."""
         ceiling = min(self.cap_s, self.base_s * 2 ** min(attempts, 30))
@@ -101,9 +96,6 @@ class RetryTable:
         return self.overrides.get(step) or self.overrides.get(DEPENDENCY.get(step, ""), self.default)
 
 
-Retries = RetryPolicy | RetryTable
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryDecider:
     """Decide whether to retry or dead-letter a failed job.
@@ -112,7 +104,7 @@ class RetryDecider:
     orders that fail while others succeed. `may_retry` checks the retry budget.
     """
 
-    retries: Retries
+    retries: RetryTable
     random: Callable[[], float]
     unhealthy: frozenset[str] = frozenset()
     outliers: frozenset[tuple[str, str]] = frozenset()

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 
-from orderwright.application.engine.retry import Retries, RetryPolicy
+from orderwright.application.engine.retry import RetryTable
 from orderwright.domain.process import Policy
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -49,7 +49,7 @@ class WorkerSettings:
     resync_interval: timedelta = timedelta(seconds=30)
     grace: timedelta = timedelta(seconds=25)
     policy: Policy = field(default_factory=Policy)
-    retry: Retries = field(default_factory=RetryPolicy)
+    retry: RetryTable = field(default_factory=RetryTable)
     retry_share: float = 0.1
     retry_floor: int = 60
     call_limit: timedelta = timedelta(seconds=30)

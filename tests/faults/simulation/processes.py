@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.shared_breakers import SharedBreakers
 from orderwright.application.concurrency.backoff import Backoff
+from orderwright.application.engine.retry import RetryTable
 from orderwright.application.engine.wakeups import best_effort
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
@@ -111,7 +112,7 @@ class Worker(Process):
             in_flight=50,
             lease=timedelta(seconds=LEASE_S),
             policy=world.policy,
-            retry=world.retry,
+            retry=RetryTable(default=world.retry),
             warehouses=world.warehouses,
         )
         self.mailbox = Mailbox()

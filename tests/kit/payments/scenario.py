@@ -15,7 +15,7 @@ from urllib.error import HTTPError
 
 from msgspec import structs
 
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.orders.edit_order import EditOrder
 from orderwright.application.payments.commands import ChangePaymentToken, CollectPayment, RefundOrder
@@ -82,7 +82,9 @@ class Scenario:
         sender = "carrier" if "carrier" in options else "person"
         shop.policy = Policy(sync_payments=True, paid_before=("pi_", "cs_"), sender=sender)
         shop.handler = replace(shop.handler, policy=shop.policy)
-        self.worker = shop.worker(lease=timedelta(days=9999), retry=RetryPolicy(attempts=99, base_s=1, cap_s=1))
+        self.worker = shop.worker(
+            lease=timedelta(days=9999), retry=RetryTable(default=RetryPolicy(attempts=99, base_s=1, cap_s=1))
+        )
         self.inbox, self.reader = Inbox(self.store), self.account.gateway(bindings=self.bindings)
         self.processor = InboxProcessor(self.inbox, self.reader.find_order, shop.handler, shop.send_wakeups)
 

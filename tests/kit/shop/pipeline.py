@@ -20,7 +20,7 @@ from orderwright.application.breakers.worker_interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.diagnostics.heartbeat_probes import HeartbeatPort
 from orderwright.application.engine.job_queue_repair import read_views
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
 from orderwright.application.stock.commands import ReceiveStock
 from orderwright.domain import process as processes
@@ -120,7 +120,7 @@ class InProcessPipeline(Generic[S, W]):
         values: dict[str, Any] = {
             "name": f"w{len(self.workers)}",
             "threads": 0,
-            "retry": FAST_RETRIES,
+            "retry": RetryTable(default=FAST_RETRIES),
             "policy": self.policy,
         }
         values |= {"warehouses": WAREHOUSES, "grace": timedelta(seconds=10), **settings}

@@ -8,7 +8,7 @@ from datetime import timedelta
 from random import Random
 
 from orderwright.application.breakers.shared_breakers import SharedBreakers
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
 from orderwright.domain.process.core.jobs import JobRow, Step
@@ -75,7 +75,9 @@ class LowTrafficShop:
             clock=lambda: self.seconds,
             random=rng.random,
         )
-        self.worker = WorkerLoop(deps, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
+        self.worker = WorkerLoop(
+            deps, WorkerSettings(name="w", threads=0, retry=RetryTable(default=RetryPolicy(attempts=8)))
+        )
         self.place(*BAD)
 
     def _waiting(self, steps: Sequence[Step]) -> list[JobRow]:

@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
@@ -90,7 +90,7 @@ def _workers(shop: InProcessPipeline[FaultyMemory, FaultyGateway], batch: int, d
         "batch": batch,
         "sweep": timedelta(0),
         "lease": timedelta(days=9),
-        "retry": RetryPolicy(attempts=99, base_s=0.001, cap_s=0.001),
+        "retry": RetryTable(default=RetryPolicy(attempts=99, base_s=0.001, cap_s=0.001)),
     }
     payment_steps = frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID})
     parts = (payment_steps, frozenset(Step) - payment_steps) if divided else (frozenset(Step), frozenset(Step))

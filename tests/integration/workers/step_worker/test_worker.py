@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.orders.commands import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain import outside
@@ -218,7 +218,7 @@ def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresPipeline) -> None
 def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresPipeline) -> None:
     shop.place("o1")
     shop.world.faults[outside.AuthorizePayment] = [OutcomeUnknown("lost")] * 9
-    worker = shop.worker(retry=RetryPolicy(attempts=1))
+    worker = shop.worker(retry=RetryTable(default=RetryPolicy(attempts=1)))
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     assert shop.event_types("o1")[-2:] == ["OutcomeUnknown", "StepFailed"]

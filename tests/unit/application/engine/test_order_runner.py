@@ -14,7 +14,7 @@ from orderwright.application.engine.order_runner import (
     advance_order,
     empty_view,
 )
-from orderwright.application.engine.retry import RetryDecider, RetryPolicy
+from orderwright.application.engine.retry import RetryDecider, RetryPolicy, RetryTable
 from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, OutcomeUnknown, Poison, Transient, Unavailable
@@ -40,7 +40,7 @@ def run(step: Step, part: int = 0, ordinal: int = 1, attempts: int = 1) -> Job:
 
 
 def retry_decider(**policy: Any) -> RetryDecider:
-    return RetryDecider(retries=RetryPolicy(**policy), random=lambda: 0.5)
+    return RetryDecider(retries=RetryTable(default=RetryPolicy(**policy)), random=lambda: 0.5)
 
 
 def advance(

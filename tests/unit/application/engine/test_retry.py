@@ -35,7 +35,7 @@ def half() -> float:
 
 def decide(error: Exception, attempts: int = 1, random: Callable[[], float] = half) -> Retry | GiveUp:
     run = Job(JobKey("o1", Step.RISK), attempts, 1)
-    return RetryDecider(retries=POLICY, random=random).decide(error, run, NOON)
+    return RetryDecider(retries=RetryTable(default=POLICY), random=random).decide(error, run, NOON)
 
 
 def expect_retry(error: Exception, attempts: int = 1, random: Callable[[], float] = half) -> Retry:
@@ -106,7 +106,7 @@ def test_reason_is_printable_and_encodable(text: str) -> None:
 
 
 def decider(**rules: Any) -> RetryDecider:
-    return RetryDecider(**{"retries": POLICY, "random": half, **rules})
+    return RetryDecider(**{"retries": RetryTable(default=POLICY), "random": half, **rules})
 
 
 def make_run(attempts: int = 1, step: Step = Step.CAPTURE, *, since: datetime | None = None, crashes: int = 0) -> Job:
@@ -128,7 +128,7 @@ def test_policy_falls_back_from_step_to_service_to_default() -> None:
 def test_retries_stop_at_the_deadline(age_s: int, decision: type) -> None:
     policy = RetryPolicy(attempts=100, deadline_s=60.0)
     run = make_run(2, since=NOON - timedelta(seconds=age_s))
-    assert isinstance(decider(retries=policy).decide(Transient("x"), run, NOON), decision)
+    assert isinstance(decider(retries=RetryTable(default=policy)).decide(Transient("x"), run, NOON), decision)
 
 
 @pytest.mark.parametrize("error", [Transient("x"), OutcomeUnknown("x"), ZeroDivisionError("x")])

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy
+from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy, RetryTable
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
@@ -90,7 +90,9 @@ def test_paused_step_rejects_call_without_using_an_attempt(
     assert gateway.started == ["VoidPayment"]
     run, error = recorder.results[0]
     assert isinstance(error, StepPaused)
-    decision = RetryDecider(retries=RetryPolicy(attempts=1), random=lambda: 0.5).decide(error, run, NOON)
+    decision = RetryDecider(retries=RetryTable(default=RetryPolicy(attempts=1)), random=lambda: 0.5).decide(
+        error, run, NOON
+    )
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in.total_seconds(), decision.parked_on, decision.unknown) == (
         False,
