@@ -83,11 +83,7 @@ class SharedBreakers:
             local.set_limits(limits)
 
     def limited(self) -> frozenset[str]:
-        """Return the services whose jobs can only be claimed with a grant."""
-        return self._limited
-
-    def unhealthy(self) -> frozenset[str]:
-        """Return the services whose breaker is not closed."""
+        """Return the services whose breaker is not closed. Their jobs can only be claimed with a grant."""
         return self._limited
 
     def outliers(self) -> frozenset[tuple[str, str]]:

@@ -27,7 +27,10 @@ class Grants(Protocol):
 
 
 class Breakers(Grants, Protocol):
-    """One process's view of the circuit breakers of all external services."""
+    """One process's view of the circuit breakers of all external services.
+
+    `limited` returns only the services whose breaker is not closed. Their failures do not use up a job's attempts.
+    """
 
     def admit(self, dependency: str, job: Job, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
@@ -37,9 +40,6 @@ class Breakers(Grants, Protocol):
 
     def refresh(self) -> None:
         """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""
-
-    def unhealthy(self) -> frozenset[str]:
-        """Return the services whose breaker is not closed. Their failures do not use up a job's attempts."""
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         """Return the (service, order ID) pairs that fail while other orders succeed. These do use up attempts."""
@@ -67,9 +67,6 @@ class AllClosed:
 
     def refresh(self) -> None:
         """Do nothing; there is no shared state."""
-
-    def unhealthy(self) -> frozenset[str]:
-        return self.limited()
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         return frozenset()

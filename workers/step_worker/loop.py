@@ -298,7 +298,7 @@ class WorkerLoop:
         return RetryDecider(
             retries=self.settings.retry,
             random=self._deps.random,
-            unhealthy=self._deps.breakers.unhealthy(),
+            unhealthy=self._deps.breakers.limited(),
             outliers=self._deps.breakers.outliers(),
             may_retry=self._budget.may_retry,
         )

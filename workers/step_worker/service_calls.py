@@ -182,7 +182,7 @@ class CallDispatcher:
         self._checked_at = now
         self._check_scheduler()
         for name, control in self._controls.items():
-            control.poll(is_healthy=name not in self._breakers.unhealthy())
+            control.poll(is_healthy=name not in self._breakers.limited())
         for pool in self._pools.values():
             timeout_s = self._limit(pool).timeout_s
             for caller in [candidate for candidate in pool.callers() if now - candidate.started_at > timeout_s]:
@@ -322,7 +322,7 @@ class CallDispatcher:
     def _report(self, dependency: str, job: Job, response: Answer | Exception, elapsed_s: float) -> None:
         if control := self._controls.get(dependency):
             control.record(job.key.step, response, elapsed_s, self.local_delay_s)
-        if not (control and control.handles(response)) or dependency in self._breakers.unhealthy():
+        if not (control and control.handles(response)) or dependency in self._breakers.limited():
             error = response if isinstance(response, Exception) else None
             self._breakers.report(dependency, job, error, 0.0 if job.key.step in UNTIMED_STEPS else elapsed_s)
         self._telemetry.record_call(job, response, elapsed_s)

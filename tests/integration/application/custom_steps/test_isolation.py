@@ -156,7 +156,7 @@ def test_a_failing_service_opens_only_its_own_breaker(site):
 def test_an_operator_can_open_the_breaker_of_a_step_that_was_never_called(site):
     site.start()
     cli("breakers", "open", "step:erp", "--reason", "maintenance")
-    await_that(lambda: "step:erp" in site.worker.calls._breakers.unhealthy())
+    await_that(lambda: "step:erp" in site.worker.calls._breakers.limited())
     stuck = site.submit("stuck", "erp")
     site.await_other_orders()
     assert not [key for key in site.calls if ":erp:" in key]
@@ -169,7 +169,7 @@ def test_a_skipped_undo_does_not_wait_for_the_steps_open_breaker(site):
     [order_id] = site.submit("refused", "erp", "refused")
     await_that(lambda: [step.status for step in site.client.get_order(order_id).steps] == ["refused"])
     cli("breakers", "open", "step:erp", "--reason", "maintenance")
-    await_that(lambda: "step:erp" in site.worker.calls._breakers.unhealthy())
+    await_that(lambda: "step:erp" in site.worker.calls._breakers.limited())
     cli("steps", "retry", order_id, "erp")
     site.client.execute(CancelOrder(order_id))
     cli("steps", "skip", order_id, "erp", "--reason", "undone by hand")
@@ -180,7 +180,7 @@ def test_a_skipped_undo_does_not_wait_for_the_steps_open_breaker(site):
 def test_a_person_hears_of_an_open_breaker_although_it_delays_the_steps_timeout(site):
     site.start()
     cli("breakers", "open", "step:erp", "--reason", "maintenance")
-    await_that(lambda: "step:erp" in site.worker.calls._breakers.unhealthy())
+    await_that(lambda: "step:erp" in site.worker.calls._breakers.limited())
     site.submit("stuck", "erp", count=2)
     site.await_other_orders()
     [item] = json.loads(cli("attention", "list", "-o", "json"))
