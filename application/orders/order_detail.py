@@ -152,14 +152,13 @@ class OrderDetailQuery:
             jobs = [_with_decrypted_error(job, view, keys) for job in jobs]
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
-        unpaid = unpaid_parcel_numbers(view)
         stall = self.stall() if any(job.key.step is Step.ALLOCATE for job in jobs) else None
         if stall and order_id not in stall.orders:
             stall = None
         # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
         show_tokens = personal_data and keys.decrypt(events[0].event.person) is not None
         if as_of is None:
-            status = self._status(summary, view, jobs, stall, is_unpaid=bool(unpaid))
+            status = self._status(summary, view, jobs, stall)
         else:
             message = f"This is the order as it was after event {events[-1].position}, at"
             status = order_status.BlockingReason("waits", message, at=events[-1].recorded_at)
@@ -169,7 +168,7 @@ class OrderDetailQuery:
             lines=view.placed.ordered_lines(),
             events=[_displayed(event, summary, decryptor, tokens=show_tokens) for event in events],
             runs=jobs,
-            unpaid=unpaid,
+            unpaid=unpaid_parcel_numbers(view),
             stall=stall,
             status=status,
             is_unknown_sku=self.is_unknown_sku,
@@ -188,26 +187,16 @@ class OrderDetailQuery:
         return names
 
     def _status(
-        self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None, *, is_unpaid: bool
+        self, summary: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stall: Stall | None
     ) -> order_status.BlockingReason:
         services = {job.parked_on or dependency_of(job) for job in jobs if job.state == "ready"} - {""}
         breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
         lease_owner = next((job.holder for job in jobs if job.state == "running" and job.holder), None)
         worker = self.diagnosis.holder(lease_owner) if lease_owner else ""
         stalled = stall.why if stall else ""
+        [promise] = self.promises.of_orders([view])
         return order_status.describe_status(
-            summary,
-            jobs,
-            breakers,
-            now=self.store.now(),
-            worker=worker,
-            stalled=stalled,
-            unpaid=is_unpaid,
-            hold=order_status.describe_holds(view),
-            wait=order_status.describe_custom_steps(view),
-            backorder=order_status.describe_backorder(view, self.promises.of_orders([view])[0]),
-            returns=order_status.describe_open_returns(view),
-            is_pickup=any(parcel.is_pickup() for parcel in view.fulfillments.values()),
+            summary, view, promise, jobs, breakers, now=self.store.now(), worker=worker, stalled=stalled
         )
 
 

@@ -22,6 +22,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause, hold_label
 from orderwright.domain.process.core.jobs import JobRow, Step
 from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.steps.job_dependencies import dependency_of
 from orderwright.domain.process.stock.promise_dates import Promise
 from orderwright.domain.returns import ReturnStatus
@@ -48,36 +49,31 @@ class BlockingReason:
     """The message without the runbook's technical terms, if it has any. The dashboard shows this one."""
 
 
-def describe_status(  # noqa: PLR0913 - the extra arguments are optional
+def describe_status(  # noqa: PLR0913 - the order's state, and that of whatever it may wait for
     order: OrderSummary,
+    view: OrderView,
+    promise: Promise,
     jobs: Sequence[JobRow],
     breakers: Mapping[str, BreakerView],
     *,
     now: datetime,
     worker: str = "",
     stalled: str = "",
-    unpaid: bool = False,
-    hold: BlockingReason | None = None,
-    wait: BlockingReason | None = None,
-    backorder: BlockingReason | None = None,
-    returns: str = "",
-    is_pickup: bool = False,
 ) -> BlockingReason:
     """Return the first status that applies, starting with those that need an operator.
 
-    `unpaid` means that a parcel has shipped and its payment will not be collected automatically. `hold` is the
-    result of `describe_holds`, `wait` that of `describe_custom_steps`, `backorder` that of `describe_backorder`, and
-    `returns` that of `describe_open_returns`. `stalled` says why the order's stock allocation has stalled, if it has.
+    `stalled` says why the order's stock allocation has stalled, if it has.
     """
     work = [job for job in jobs if not _is_routine_tracking(order, job, now)]
     status = (
-        _stuck(order, jobs, stalled, hold, unpaid=unpaid)
+        _stuck(order, view, jobs, stalled)
         or _running(work, worker)
         or _blocked_by_breaker(jobs, breakers, now)
         or _due(work, now)
-        or wait
-        or _waiting(order, jobs, now, backorder, is_pickup=is_pickup)
+        or describe_custom_steps(view)
+        or _waiting(order, view, jobs, now, describe_backorder(view, promise))
     )
+    returns = describe_open_returns(view)
     if returns and order.outcome and status.tone == "ended":
         message = f"Closed ({describe_outcome(order.outcome, order.parcel_details)}). {returns}"
         return BlockingReason("ended", message, for_staff=returns)
@@ -156,18 +152,16 @@ def _out_of_stock(units: int) -> str:
     return f"Backordered: {units} {'unit is' if units == 1 else 'units are'} out of stock."
 
 
-def _stuck(
-    order: OrderSummary, jobs: Sequence[JobRow], stalled: str, hold: BlockingReason | None, *, unpaid: bool
-) -> BlockingReason | None:
+def _stuck(order: OrderSummary, view: OrderView, jobs: Sequence[JobRow], stalled: str) -> BlockingReason | None:
     """Return the status of an order that cannot continue without an operator, or None."""
     if dead := next((job for job in jobs if job.state == "dead"), None):
         message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
         for_staff = f"Orderwright could not {in_words(_step(dead))}, and has stopped trying."
         return BlockingReason("stuck", message, _last_error(dead), for_staff=for_staff)
-    if unpaid:
+    if unpaid_parcel_numbers(view):
         return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
-        return hold or BlockingReason(
+        return describe_holds(view) or BlockingReason(
             "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
         )
     if stalled:
@@ -233,12 +227,13 @@ def _due(jobs: Sequence[JobRow], now: datetime) -> BlockingReason | None:
 
 
 def _waiting(
-    order: OrderSummary, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None, *, is_pickup: bool
+    order: OrderSummary, view: OrderView, jobs: Sequence[JobRow], now: datetime, backorder: BlockingReason | None
 ) -> BlockingReason:
     """Describe an order without a due job: it waits for a pick, stock, a delivery or a timer, or else has ended."""
     picking = [parcel for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
         to_ship = [parcel for parcel in picking if not parcel.get("ready_for_pickup")]
+        is_pickup = any(parcel.is_pickup() for parcel in view.fulfillments.values())
         next_action = "the store to prepare" if is_pickup else "the warehouse to ship"
         action = next_action if to_ship else "the customer to collect"
         numbers = ", ".join(str(parcel["number"]) for parcel in to_ship or picking)

@@ -8,7 +8,7 @@ import pytest
 
 from orderwright import commands as c
 from orderwright.application.engine.promise_reader import PromiseReader
-from orderwright.application.orders.order_status import describe_backorder, describe_status
+from orderwright.application.orders.order_status import describe_status
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.reconcile.stock import reconcile_stock
@@ -16,7 +16,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import SentAnyway
 from orderwright.domain.order import ShippingPolicy
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.stock.promise_dates import PromiseRules
+from orderwright.domain.process.stock.promise_dates import Promise, PromiseRules
 from orderwright.domain.values import by_line
 from orderwright.entrypoints.cli.exit_codes import error_message
 from orderwright.entrypoints.cli.write_commands import describe
@@ -210,15 +210,16 @@ def test_an_order_whose_labelled_parcel_waits_for_written_off_units_shows_their_
     shop.do(c.ExpectStock("north", "cup", 1, delivery="PO-8", date=date(2026, 2, 15)))
     view = shop.view("o1")
     [promise] = PromiseReader(shop.store, shop.store.stock, PromiseRules()).promises([view])
-    backorder = describe_backorder(view, promise)
-    status = describe_status(summary(shop), shop.store.runs(), {}, now=shop.store.now(), backorder=backorder)
+    status = describe_status(summary(shop), view, promise, shop.store.runs(), {}, now=shop.store.now())
     assert summary(shop).stage == "labelled"
     assert status.message == "Backordered: 1 unit is out of stock. The stock is expected on 2026-02-15."
 
 
 def test_the_status_of_a_cancelled_order_says_that_charged_goods_are_in_transit(sent_anyway):
     def status():
-        return describe_status(summary(sent_anyway), sent_anyway.store.runs(), {}, now=sent_anyway.store.now()).message
+        view = sent_anyway.view("o1")
+        store = sent_anyway.store
+        return describe_status(summary(sent_anyway), view, Promise(), store.runs(), {}, now=store.now()).message
 
     sent_anyway.do(c.CollectPayment("o1"))
     assert status() == "The goods are in transit. Orderwright corrects the outcome (cancelled) on delivery."

@@ -7,7 +7,12 @@ from typing import Any
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerView
 from orderwright.application.orders.order_status import describe_status
+from orderwright.domain.fulfillment import Fulfillment
+from orderwright.domain.payment import Payment
+from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.jobs import JobKey, JobRow, Step
+from orderwright.domain.process.stock.promise_dates import Promise
+from orderwright.domain.streams import fulfillment_id
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 OPEN = BreakerView(
@@ -36,11 +41,12 @@ class FakeOrder:
     parcel_details: list[dict[str, Any]] = field(default_factory=list)
 
 
+VIEW = OrderView(order_id="o1")
 LABEL = JobRow(JobKey("o1", Step.LABEL, 1), "ready", 0, NOW, NOW, None, None, None)
 
 
 def status_of(*runs: JobRow, order: FakeOrder | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
-    status = describe_status(order or FakeOrder(), runs, {breaker.dependency: breaker}, now=NOW)
+    status = describe_status(order or FakeOrder(), VIEW, Promise(), runs, {breaker.dependency: breaker}, now=NOW)
     return status.tone, status.message
 
 
@@ -57,7 +63,7 @@ def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
 
 def test_scheduled_job_ignores_the_breaker() -> None:
     later = NOW + timedelta(hours=1)
-    status = describe_status(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
+    status = describe_status(FakeOrder(), VIEW, Promise(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
     assert (status.tone, status.message, status.at) == ("moves", "Next step: buy a shipping label. Planned for", later)
 
 
@@ -82,7 +88,9 @@ def test_an_order_is_partially_delivered_only_if_a_parcel_did_not_arrive() -> No
 
 
 def test_unpaid_shipment_needs_an_operator() -> None:
-    status = describe_status(FakeOrder(), [LABEL], {}, now=NOW, unpaid=True)
+    payment = Payment(capture_failed={fulfillment_id("o1", 1): "declined"})
+    view = OrderView(order_id="o1", payment=payment, fulfillments={1: Fulfillment()})
+    status = describe_status(FakeOrder(), view, Promise(), [LABEL], {}, now=NOW)
     assert (status.tone, status.message.partition(":")[0]) == ("stuck", "Shipped but not paid")
 
 
