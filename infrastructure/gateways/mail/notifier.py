@@ -14,10 +14,10 @@ import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta
-from pathlib import Path
 
 from msgspec.structs import replace
 
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.domain.order.prices import EmailDetails, PricedItem
@@ -26,7 +26,7 @@ from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways.mail.message import LABEL_EXTENSIONS, Sender, compose, mailbox, parse_sender
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, Brand, EmailRenderer, RenderedEmail
-from orderwright.infrastructure.gateways.mail.smtp_client import SmtpPool, mail_server
+from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, SmtpPool, mail_server
 from orderwright.infrastructure.gateways.mail.template_files import template_files
 from orderwright.infrastructure.gateways.mail.template_validation import find_problems
 from orderwright.infrastructure.gateways.provider import ProductNames
@@ -97,47 +97,38 @@ class SmtpNotifier:
         return replace(details, items=named(details.items), removed=named(details.removed))
 
 
-def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
-    url: str,
+def smtp_notifier(
+    settings: Settings,
     *,
-    password: str = "",
-    sender: str,
-    templates: Path | None = None,
-    language: str = ENGLISH,
-    tracking_url: str = "",
-    tracking_urls: Mapping[str, str] | None = None,
-    warehouses: Mapping[str, Address] | None = None,
     brand: Brand | None = None,
     product_names: ProductNames | None = None,
-    threads: int,
-    deadline_s: float,
     tls: ssl.SSLContext | None = None,
 ) -> SmtpNotifier:
-    """Create a notifier. `threads=0` means a single caller. Raise `Misconfigured` for invalid settings or templates."""
-    from_address = parse_sender(sender)
-    server = mail_server(url, password=password, client=from_address.mailbox.domain, tls=tls)
-    files = template_files(templates)
-    links = TrackingLinks(tracking_url, tracking_urls)
-    renderer = EmailRenderer(files, shop=from_address.name, language=language, links=links, brand=brand)
+    """Create a notifier. Raise `Misconfigured` for invalid settings or templates."""
+    sender = parse_sender(settings.mail_from)
+    server = _server(settings, sender, tls)
+    files = template_files(settings.mail_templates)
+    links = TrackingLinks(settings.tracking_url, settings.tracking_urls)
+    renderer = EmailRenderer(files, shop=sender.name, language=settings.mail_language, links=links, brand=brand)
     if problems := (*files.problems, *find_problems(renderer)):
         raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
-    pool = SmtpPool(server, threads=max(1, threads), deadline_s=deadline_s)
-    return SmtpNotifier(pool, renderer, from_address, warehouses or {}, product_names)
+    pool = SmtpPool(server, threads=settings.mail_connections, deadline_s=settings.mail_timeout_s)
+    warehouses = {warehouse: ship_from.address() for warehouse, ship_from in settings.ship_from.items()}
+    return SmtpNotifier(pool, renderer, sender, warehouses, product_names)
 
 
 class AlertMailer:
     """Sends alert emails to a single address. Raises `Misconfigured` for invalid server settings or addresses."""
 
-    def __init__(self, url: str, *, password: str, sender: str, to: str, deadline_s: float) -> None:
-        self._sender = parse_sender(sender)
-        address = mailbox(to)
+    def __init__(self, settings: Settings) -> None:
+        self._sender = parse_sender(settings.mail_from)
+        address = mailbox(settings.alert_mail)
         if address is None:
             raise Misconfigured(
-                f"the setting alert_mail must be an email address such as staff@shop.example, got {to!r}"
+                f"the setting alert_mail must be an email address such as staff@shop.example, got {settings.alert_mail!r}"
             )
         self._to = address
-        server = mail_server(url, password=password, client=self._sender.mailbox.domain)
-        self._pool = SmtpPool(server, threads=1, deadline_s=deadline_s)
+        self._pool = SmtpPool(_server(settings, self._sender), threads=1, deadline_s=settings.mail_timeout_s)
 
     def send(self, subject: str, text: str, *, key: str) -> None:
         """Send an alert. Raise `Transient` unless the server accepts it.
@@ -151,6 +142,11 @@ class AlertMailer:
 
     def close(self) -> None:
         self._pool.close()
+
+
+def _server(settings: Settings, sender: Sender, tls: ssl.SSLContext | None = None) -> MailServer:
+    password = settings.mail_password.get_secret_value() if settings.mail_password else ""
+    return mail_server(settings.mail_service, password=password, client=sender.mailbox.domain, tls=tls)
 
 
 def _format_address(address: Address) -> str:

@@ -23,21 +23,8 @@ def _build(context: AdapterContext) -> "SmtpNotifier":
     from orderwright.infrastructure.gateways.mail.rendering import Brand
 
     settings = context.settings
-    password = settings.mail_password
-    smtp = smtp_notifier(
-        settings.mail_service,
-        password=password.get_secret_value() if password else "",
-        sender=settings.mail_from,
-        templates=settings.mail_templates,
-        warehouses={warehouse: sender.address() for warehouse, sender in settings.ship_from.items()},
-        language=settings.mail_language,
-        tracking_url=settings.tracking_url,
-        tracking_urls=settings.tracking_urls,
-        brand=Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings)),
-        product_names=context.product_names,
-        threads=settings.mail_connections,
-        deadline_s=settings.mail_timeout_s,
-    )
+    brand = Brand(name=shop_name(settings), color=settings.customer_color, logo=_logo(settings))
+    smtp = smtp_notifier(settings, brand=brand, product_names=context.product_names)
     context.exit_stack.callback(smtp.close)
     return smtp
 
@@ -67,15 +54,7 @@ def _missing(settings: Settings) -> Iterator[MissingSetting]:
 def _alert_mailer(context: AdapterContext) -> "AlertMailer":
     from orderwright.infrastructure.gateways.mail.notifier import AlertMailer
 
-    settings = context.settings
-    password = settings.mail_password
-    mailer = AlertMailer(
-        settings.mail_service,
-        password=password.get_secret_value() if password else "",
-        sender=settings.mail_from,
-        to=settings.alert_mail,
-        deadline_s=settings.mail_timeout_s,
-    )
+    mailer = AlertMailer(context.settings)
     context.exit_stack.callback(mailer.close)
     return mailer
 

@@ -9,11 +9,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace
 from email.message import EmailMessage
+from typing import Any
 from urllib.parse import quote
 
 import pytest
 from msgspec import structs
+from pydantic import SecretStr
 
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, require_decrypted
@@ -38,8 +41,13 @@ def email_request(
     return NotifyCustomer(key=key, order_id="o-1", person=person, template="refunded", facts=facts)
 
 
+def mail_settings(url: str, **values: Any) -> Settings:
+    return Settings.model_construct(mail_service=url, mail_from=SENDER, **values)
+
+
 def notifier(smtp: SmtpServer, *, deadline_s: float = 30, threads: int = 2) -> SmtpNotifier:
-    return smtp_notifier(f"smtp://127.0.0.1:{smtp.port}", sender=SENDER, threads=threads, deadline_s=deadline_s)
+    url = f"smtp://127.0.0.1:{smtp.port}"
+    return smtp_notifier(mail_settings(url, mail_connections=threads, mail_timeout_s=deadline_s))
 
 
 def send_with_replies(request: NotifyCustomer, **replies: str) -> CustomerNotified | Refused:
@@ -263,14 +271,14 @@ def client_tls(certificates: Certificates) -> ssl.SSLContext:
 def test_email_is_sent_over_tls(server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
     with smtp_server(tls=server_tls) as smtp:
         url = f"smtps://127.0.0.1:{smtp.port}"
-        with closing(smtp_notifier(url, sender=SENDER, threads=1, deadline_s=30, tls=client_tls)) as mail:
+        with closing(smtp_notifier(mail_settings(url), tls=client_tls)) as mail:
             assert isinstance(mail.notify(email_request()), CustomerNotified)
             assert isinstance(mail.notify(email_request()), CustomerNotified)
 
 
 def test_untrusted_certificate_is_rejected(server_tls: ssl.SSLContext) -> None:
     with smtp_server(tls=server_tls) as smtp:
-        mail = smtp_notifier(f"smtps://127.0.0.1:{smtp.port}", sender=SENDER, threads=1, deadline_s=30)
+        mail = smtp_notifier(mail_settings(f"smtps://127.0.0.1:{smtp.port}"))
         with pytest.raises(Unavailable, match="certificate verify failed"):
             mail.notify(email_request())
 
@@ -285,7 +293,7 @@ def test_login_works_over_starttls(left_out: str, server_tls: ssl.SSLContext, cl
 def test_echoed_password_is_redacted() -> None:
     with echo_servers() as (_, port):
         url = f"smtp://{quote(USER)}@127.0.0.1:{port}"
-        with closing(smtp_notifier(url, password=PASSWORD, sender=SENDER, threads=1, deadline_s=30)) as mail:
+        with closing(smtp_notifier(mail_settings(url, mail_password=SecretStr(PASSWORD)))) as mail:
             assert (mail.check() or "").endswith("535 \u2039what is AUTH PLAIN (the password)\u203a")
 
 

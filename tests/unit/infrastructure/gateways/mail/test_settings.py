@@ -4,10 +4,13 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.mail.message import parse_sender
 from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
 from orderwright.infrastructure.gateways.mail.smtp_client import MailServer, mail_server
+
+SETTINGS = Settings.model_construct(mail_service="smtp://127.0.0.1:25", mail_from="a@b.example")
 
 
 def server(url: str, password: str = "") -> MailServer:
@@ -78,11 +81,9 @@ def test_invalid_template_is_rejected_at_startup(tmp_path: Path) -> None:
     (tmp_path / "en").mkdir()
     (tmp_path / "en" / "refunded.txt").write_text("Subject: x\n\n{{ amout }}")
     with pytest.raises(Misconfigured, match="refunded.txt:3: "):
-        smtp_notifier("smtp://127.0.0.1:25", sender="a@b.example", templates=tmp_path, threads=1, deadline_s=1)
+        smtp_notifier(SETTINGS.model_copy(update={"mail_templates": tmp_path}))
 
 
 def test_tracking_url_requires_the_placeholder() -> None:
     with pytest.raises(Misconfigured, match="tracking_url"):
-        smtp_notifier(
-            "smtp://127.0.0.1", sender="a@b.example", tracking_url="https://dhl.example/", threads=1, deadline_s=1
-        )
+        smtp_notifier(SETTINGS.model_copy(update={"tracking_url": "https://dhl.example/"}))
