@@ -50,10 +50,9 @@ class GatewayRouter:
 
     `own_warehouses` holds the adapters of the warehouses that name their own service, by warehouse ID.
 
-    `close` runs `close_callbacks` and may be called more than once. `cooperative_services` lists the services (by their
-    names in the settings) that do all I/O through a `ConnectionPool`, so one thread can run their calls concurrently.
-    `max_concurrency` lists the services whose concurrency limit adapts automatically, with the highest limit that one
-    worker may use.
+    `cooperative_services` lists the services (by their names in the settings) that do all I/O through a
+    `ConnectionPool`, so one thread can run their calls concurrently. `max_concurrency` lists the services whose
+    concurrency limit adapts automatically, with the highest limit that one worker may use.
     """
 
     risk: outside.RiskAssessor
@@ -63,7 +62,6 @@ class GatewayRouter:
     warehouse: outside.Warehouse | None = None
     custom_steps: CustomStepCaller = field(default_factory=CustomStepCaller)
     own_warehouses: Mapping[str, outside.Warehouse] = field(default_factory=dict)
-    close_callbacks: tuple[Callable[[], None], ...] = ()
     cooperative_services: frozenset[str] = frozenset()
     label_defaults: Callable[[outside.BuyLabel], outside.BuyLabel] | None = None
     max_concurrency: Mapping[str, int] = field(default_factory=dict)
@@ -113,10 +111,6 @@ class GatewayRouter:
         completed = self.label_defaults(request) if self.label_defaults else request
         result: tuple[list[str], list[str]] = unmatched(completed)
         return result
-
-    def close(self) -> None:
-        for close in self.close_callbacks:
-            close()
 
     def _call(self, request: outside.Request) -> outside.Answer:  # noqa: C901, PLR0911, PLR0912 - one case per request
         match request:

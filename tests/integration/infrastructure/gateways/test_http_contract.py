@@ -8,13 +8,15 @@ import pytest
 
 from orderwright.domain.outside import CustomerNotified
 from tests.kit.contracts.gateways import GatewayContract, Harness, mail, pick
-from tests.kit.servers.http_gateways import http_gateways
+from tests.kit.servers.http_gateways import HttpGateways, http_gateways
 from tests.kit.servers.simulator import Simulator
 
 _FAULTS = {"lost_answer": "drop_after", "error_before": "error_before", "too_many": "too_many"}
 
 
 class HttpHarness(Harness):
+    outside: HttpGateways
+
     def __init__(self, simulator: Simulator) -> None:
         self.outside = http_gateways(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
         self._simulator = simulator

@@ -47,7 +47,8 @@ class StripeHarness(Harness):
         gateway = stripe_gateway(SECRET_KEY, base_url=account.url, threads=8, deadline_s=10)
         self._cards = _TestCardGateway(gateway._client)
         self._cards.customer, self._cards.behavior = account.customer(), {}
-        self.outside = replace(InProcessServices().gateways(), payments=self._cards, close_callbacks=(gateway.close,))
+        self.outside = replace(InProcessServices().gateways(), payments=self._cards)
+        self.close = gateway.close
 
     @property
     def token(self) -> str:
@@ -90,7 +91,7 @@ class StripeHarness(Harness):
 def harness(stripe_account: StripeAccount) -> Iterator[StripeHarness]:
     harness = StripeHarness(stripe_account)
     yield harness
-    harness.outside.close()
+    harness.close()
 
 
 @pytest.fixture
