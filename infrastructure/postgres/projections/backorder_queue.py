@@ -61,10 +61,8 @@ def update_queues(store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
             after[key] = _Entry(place // _BLOCK_SIZE, place, event.quantity, ordered.get(key, 0), since, local)
         else:
             after.pop(key, None)
-    if left := before.keys() - after.keys():
-        store.delete(QUEUE, left)
-    if after:
-        store.upsert(QUEUE, [(*key, *entry) for key, entry in after.items()])
+    store.delete(QUEUE, before.keys() - after.keys())
+    store.upsert(QUEUE, [(*key, *entry) for key, entry in after.items()])
     if blocks := {(*key[:2], entry.block) for key, entry in (*before.items(), *after.items())}:
         _update_blocks(store, blocks)
 
@@ -81,7 +79,5 @@ def _ordered_complete(store: SqlRowStore, keys: set[BackorderKey]) -> dict[Backo
 def _update_blocks(store: SqlRowStore, blocks: set[tuple[str, str, int]]) -> None:
     arguments = column_arrays(blocks, "warehouses", "skus", "blocks")
     rows = list(store.execute(_SQL["block_totals"], arguments, prepare=False))
-    if empty := blocks - {row[:3] for row in rows}:
-        store.delete(BLOCKS, empty)
-    if rows:
-        store.upsert(BLOCKS, rows)
+    store.delete(BLOCKS, blocks - {row[:3] for row in rows})
+    store.upsert(BLOCKS, rows)

@@ -70,12 +70,8 @@ class OrderSummaries(Projection):
 
     def _save(self, store: SqlRowStore, changed: Iterable[OrderSummary], new_ids: set[str]) -> None:
         values = attrgetter(*self.summaries.columns)
-        new = [values(row) for row in changed if row.order_id in new_ids]
-        old = [values(row) for row in changed if row.order_id not in new_ids]
-        if new:
-            store.insert(self.summaries, new)
-        if old:
-            store.upsert(self.summaries, old)
+        store.insert(self.summaries, [values(row) for row in changed if row.order_id in new_ids])
+        store.upsert(self.summaries, [values(row) for row in changed if row.order_id not in new_ids])
 
     @staticmethod
     def _count(store: SqlRowStore, before: Mapping[str, int], after: Mapping[str, int]) -> None:
@@ -117,16 +113,11 @@ class StockLevels(Projection):
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         changed = stock_levels.project(self._read(store, events), events)
         store.upsert(self.levels, map(attrgetter(*self.levels.columns), changed.levels.values()))
-        cleared = [key for key, quantity in changed.queued.items() if not quantity]
-        if cleared:
-            store.delete(self.backorders, cleared)
-        if len(cleared) < len(changed.queued):
-            waiting = [(*key, quantity) for key, quantity in changed.queued.items() if quantity]
-            store.upsert(self.backorders, waiting)
-        if ended := [key for key, row in changed.deliveries.items() if row is None]:
-            store.delete(self.deliveries, ended)
-        if incoming := [row for row in changed.deliveries.values() if row]:
-            store.upsert(self.deliveries, map(attrgetter(*self.deliveries.columns), incoming))
+        store.delete(self.backorders, [key for key, quantity in changed.queued.items() if not quantity])
+        store.upsert(self.backorders, [(*key, quantity) for key, quantity in changed.queued.items() if quantity])
+        store.delete(self.deliveries, [key for key, row in changed.deliveries.items() if row is None])
+        incoming = [row for row in changed.deliveries.values() if row]
+        store.upsert(self.deliveries, map(attrgetter(*self.deliveries.columns), incoming))
         update_queues(store, events)
 
     def _read(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> StockRows:

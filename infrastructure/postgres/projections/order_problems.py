@@ -38,8 +38,8 @@ class Attention(Projection):
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         changed = list({event.subject for event in events})
         watched = {order_id for (order_id,) in store.execute(_SQL["watched"], {"orders": changed})}
-        if new := {event.subject for event in events if not is_routine(event)} - watched:
-            store.insert(self.watched, [(order_id,) for order_id in new])
+        new = {event.subject for event in events if not is_routine(event)} - watched
+        store.insert(self.watched, [(order_id,) for order_id in new])
         for order_ids in batches(sorted(watched | new), _ORDERS_PER_READ):
             self._refresh(store, order_ids, up_to=events[-1].position)
 
@@ -61,5 +61,4 @@ class Attention(Projection):
                 amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
                 rows.append((order_id, *texts, *amount, since, history[0].position, to_builtins(item.actions)))
         store.execute(_SQL["clear"], arguments, prepare=False)
-        if rows:
-            store.insert(self.items, rows)
+        store.insert(self.items, rows)

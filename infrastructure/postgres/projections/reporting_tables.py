@@ -51,13 +51,13 @@ class Overview(Projection):
 
     def apply(self, store: SqlRowStore, events: Sequence[EventEnvelope]) -> None:
         """Update the names and counts last: other partitions update the same rows and block until this commit."""
-        if skus := {
+        skus = {
             (line.sku, envelope.position)
             for envelope in events
             if envelope.kind is OrderPlaced
             for line in envelope.event.lines_by_number().values()
-        }:
-            store.insert(self.skus, sorted(skus))
+        }
+        store.insert(self.skus, sorted(skus))
         if added := [
             (item.stream, line.sku)
             for item in events
@@ -65,19 +65,18 @@ class Overview(Projection):
             for line in {*item.event.lines, *item.event.ordered_lines()}
         ]:
             store.execute(_SQL["add_skus"], column_arrays(added, "streams", "skus"))
-        if decisions := [
+        decisions = [
             (envelope.position, envelope.at, actor, envelope.stream, envelope.kind.__name__)
             for envelope in events
             if (actor := _actor(envelope))
-        ]:
-            store.insert(self.decisions, decisions)
+        ]
+        store.insert(self.decisions, decisions)
         statuses = {
             (envelope.subject, envelope.event.number): (status.value, envelope.position)
             for envelope in events
             if envelope.category == "returns" and (status := status_after(envelope.event))
         }
-        if statuses:
-            store.upsert(self.returns, [key + row for key, row in statuses.items()])
+        store.upsert(self.returns, [key + row for key, row in statuses.items()])
         self._save_names(store, [envelope for envelope in events if envelope.kind in {OrderPlaced, OrderEdited}])
         self._count(store, [envelope for envelope in events if envelope.kind in COUNTED])
 

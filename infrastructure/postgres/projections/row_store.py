@@ -24,7 +24,7 @@ _DELETE = "DELETE FROM {table} AS t USING unnest({arrays}) AS k({key}) WHERE {sa
 
 
 class PostgresRowStore:
-    """Accesses tables by unqualified name, inside the caller's transaction.
+    """Accesses tables by unqualified name, inside the caller's transaction. An empty write runs no statement.
 
     COPY takes 2 µs of client time for a row of 27 columns. Passing arrays to `unnest` takes three times as long.
     """
@@ -46,10 +46,13 @@ class PostgresRowStore:
         return self._by_keys(_statement(_READ, table), keys)
 
     def delete(self, table: Table, keys: Collection[Key]) -> None:
-        self._by_keys(_statement(_DELETE, table), keys)
+        if keys:
+            self._by_keys(_statement(_DELETE, table), keys)
 
-    def insert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
+    def insert(self, table: Table, rows: Collection[Sequence[Any]]) -> None:
         """Insert rows, which must not exist yet."""
+        if not rows:
+            return
         with self._connection.cursor().copy(_statement(_COPY, table)) as copy:
             copy.set_types(list(table.columns.values()))
             for row in rows:
@@ -58,6 +61,8 @@ class PostgresRowStore:
     def upsert(self, table: Table, rows: Iterable[Sequence[Any]]) -> None:
         """Add rows or replace those with the same key."""
         records = [dict(zip(table.columns, row, strict=True)) for row in rows]
+        if not records:
+            return
         for column, kind in table.columns.items():
             if kind in {"numeric", "double precision"}:  # as text, because a JSON number cannot be NaN or infinite
                 for record in records:
