@@ -10,6 +10,11 @@ from orderwright.application.submission import FieldError
 from orderwright.domain.errors import UndecodableMessage
 
 
+class _Error(BaseModel):
+    field: str
+    reason: str
+
+
 class _Reply(BaseModel):
     """The reply format. Unknown fields are ignored, because a newer intake worker may add some."""
 
@@ -17,7 +22,7 @@ class _Reply(BaseModel):
 
     order_id: str | None
     status: Literal["accepted", "already_known", "refused"]
-    errors: Annotated[list[FieldError], Field(max_length=100)] = []
+    errors: Annotated[list[_Error], Field(max_length=100)] = []
 
 
 def encode_outcome(outcome: Outcome) -> bytes:
@@ -35,6 +40,7 @@ def decode_outcome(body: bytes) -> Outcome:
     except ValidationError:
         raise UndecodableMessage("the message is not a valid reply to an order submission") from None
     if reply.status == "refused":
-        return Refused(order_id=reply.order_id, errors=tuple(reply.errors))
+        errors = tuple(FieldError(field=error.field, reason=error.reason) for error in reply.errors)
+        return Refused(order_id=reply.order_id, errors=errors)
     kind = Accepted if reply.status == "accepted" else AlreadyKnown
     return kind(order_id=reply.order_id or "")
