@@ -2,6 +2,7 @@
 
 import json
 import sqlite3
+import time
 from contextlib import closing
 from pathlib import Path
 
@@ -66,6 +67,8 @@ def test_differences_are_listed_from_both_sides(program: Program, simulator: Sim
     recent = program.call(*command, "3d")
     assert (recent.code, recent.json()) == (1, mismatched.json())
     assert "Not checked: older differences" in recent.err
+    [(last_entry_ms,)] = simulator.rows("SELECT max(at) FROM captures")
+    await_that(lambda: int(time.time()) > last_entry_ms // 1000)  # the gateway is asked for whole seconds
     assert [entry["kind"] for entry in program.call(*command, "0s").json()] == ["count"]
     assert program.call("reconcile", "--json", "--statement", "books.jsonl", "--since", "3d").json() == by_file
     assert [program.call(*command, *rest).code for rest in (["2999-01-01"], ["3d", "--days", "3"])] == [2, 2]
