@@ -110,6 +110,7 @@ class Dashboard:
         builder.form_action = builder.url(name, **values)
         context = RequestContext(request=builder.request, user=builder.user, runtime=self._runtime, caches=self._caches)
         builder.protect = partial(item_wording.protect_user_texts, context, values.values())
+        builder.sends_email = context.sends_email
         result = _call_view(route, context, values)
         if isinstance(result, Page):
             data = {**result.data, "unknown_sku": partial(products.unknown_sku, context)}

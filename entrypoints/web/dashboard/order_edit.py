@@ -68,7 +68,7 @@ def edit(context: RequestContext, order_id: str) -> ViewResult:
     done = Redirect("Edit requested.", "order", {"order_id": order_id})
     new_lines: list[Swap | NewLine] = [*command.swap, *command.add]
     names = {line.sku: line.name for line in new_lines if line.name}
-    explain = partial(_explain, command)
+    explain = partial(_explain, command, sends_email=context.sends_email)
     try:
         return confirm_command(context, command, done, subject=f"Order {order_id}", explain=explain, names=names)
     except OrderChanged as error:
@@ -142,7 +142,7 @@ def _units(request: Request, name: str) -> int:
     return units
 
 
-def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
+def _explain(command: EditOrder, effect: Effect, *, sends_email: bool) -> Iterator[tuple[str, str]]:
     """State only what the edit changes."""
     assert effect.total is not None  # noqa: S101 - every edit has one
     for text in unit_texts(effect.units):
@@ -159,7 +159,7 @@ def _explain(command: EditOrder, effect: Effect) -> Iterator[tuple[str, str]]:
     if effect.added and not effect.changed_parcels and not keeps_goods:
         yield "Parcel", "The new units join a waiting parcel where they can, which then gets a new label."
     if command.notify:
-        yield "Email", "The customer gets an email."
+        yield "Email", "The customer gets an email." if sends_email else "The customer gets no email."
 
 
 def _money(command: EditOrder, effect: Effect) -> Iterator[str]:

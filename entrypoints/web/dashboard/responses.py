@@ -56,6 +56,7 @@ class ResponseBuilder:
     user: CurrentUser | None = None
     form_action: str = ""
     protect: Callable[[str], str] = str
+    sends_email: bool = True
 
     def can_access(self, route: str) -> bool:
         """Return whether the user's role permits this route."""
@@ -88,6 +89,7 @@ class ResponseBuilder:
             "flash_is_warning": flash.startswith(WARNING_PREFIX),
             "form_action": self.form_action,
             "protect": self.protect,
+            "sends_email": self.sends_email,
             "args": self.request.args,
             "submitted": {},
             "errors": {},

@@ -114,7 +114,8 @@ def create(context: RequestContext, order_id: str) -> ViewResult:
         unbilled="unbilled" in request.form,
     )
     action = "Create a return for {units}" + (" and buy a return label" if command.label else "")
-    return confirm_on_order(context, command, "The return is approved.", action, warning="The customer gets an email.")
+    warning = "The customer gets an email." if context.sends_email else "The customer gets no email."
+    return confirm_on_order(context, command, "The return is approved.", action, warning=warning)
 
 
 def approve(context: RequestContext, number: int, order_id: str) -> ViewResult:

@@ -42,6 +42,11 @@ class RequestContext:
     runtime: Runtime
     caches: Caches
 
+    @property
+    def sends_email(self) -> bool:
+        """Whether the shop sends emails to its customers."""
+        return self.runtime.settings.mail_service != "none"
+
     def has_role(self, role: Role) -> bool:
         """Return whether the user's role includes `role`."""
         return self.user.role.includes(role)

@@ -40,6 +40,13 @@ def words(text):
     return " ".join(text.split())
 
 
+@pytest.mark.parametrize(("settings", "promise"), [({}, "gets an email"), ({"mail_service": "none"}, "gets no email")])
+def test_the_review_says_whether_the_customer_gets_an_email(placed, make_dashboard, settings, promise):
+    dashboard = make_dashboard(**settings)
+    staff = Browser(dashboard).open_startup_link(dashboard)
+    assert promise in staff.review("/order/1", "/edit/", line_1_remove="1", notify="on").text
+
+
 def test_one_form_swaps_adds_and_removes_and_the_token_stays_out_of_urls_and_logs(shop, placed, admin):
     fields = {**LID, "line_2_sku": "vase", "line_1_remove": "1", "payment": "tok_second"}
     with capture_logs() as logs:

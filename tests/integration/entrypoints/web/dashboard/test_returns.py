@@ -11,7 +11,7 @@ from orderwright.domain.values import OrderLine, Units
 from orderwright.entrypoints.web.dashboard.action_buttons import buttons
 from tests.kit.postgres.projections import catch_up
 from tests.kit.shop.pipeline import drive
-from tests.kit.web.browser import ParsedPage
+from tests.kit.web.browser import Browser, ParsedPage
 
 TIMES = "\N{MULTIPLICATION SIGN}"
 
@@ -43,6 +43,16 @@ def test_a_return_is_created_received_and_refunded_once(shop, admin, database):
     assert [refund.amount() for refund in shop.view("o1").payment.refunds.values()] == [1750]
     assert "cup 2 returned" in " ".join(admin.page("/order/o1").text.split())
     assert "No returns with this status" in admin.page("/returns?status=approved").text
+
+
+@pytest.mark.parametrize(("settings", "promise"), [({}, "gets an email"), ({"mail_service": "none"}, "gets no email")])
+def test_the_forms_say_whether_the_customer_gets_an_email(shop, make_dashboard, settings, promise):
+    dashboard = make_dashboard(**settings)
+    staff = Browser(dashboard).open_startup_link(dashboard)
+    assert promise in text(staff.review("/order/o1", "/create-return/", **{"line-1": "1"}))
+    shop.handler.execute(commands.CreateReturn("o1", lines={1: 1}, approve=False), actor="shop")
+    assert promise in text(staff.get("/approve-return/1/o1"))
+    assert promise in text(staff.get("/reject-return/1/o1"))
 
 
 def test_requests_are_reviewed_and_exchanged_from_the_needs_attention_list(shop, admin, database):

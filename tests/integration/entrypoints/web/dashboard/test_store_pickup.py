@@ -23,6 +23,13 @@ def emails(shop):
     return [request.template for request, _ in shop.world.requests(outside.NotifyCustomer)]
 
 
+@pytest.mark.parametrize(("settings", "text"), [({}, "receives an email"), ({"mail_service": "none"}, "so tell them")])
+def test_the_ready_form_says_who_tells_the_customer(shop, make_dashboard, settings, text):
+    submit(shop)
+    dashboard = make_dashboard(**settings)
+    assert text in Browser(dashboard).open_startup_link(dashboard).page("/ready/1/o1").text
+
+
 def test_a_pickup_order_gets_no_label_and_is_charged_when_collected(shop, database, make_dashboard):
     submit(shop)
     catch_up(database)
