@@ -55,7 +55,7 @@ TESTED = {
         "system/postgres/test_backup.py",
         "system/postgres/test_backup_guide.py",
         "system/deploy/test_one_server.py",
-        "system/docs/test_restore_rehearsal.py",
+        "system/docs/test_rehearsals.py",
     ),
     "docs/operations/cluster.md": (
         8,
@@ -65,7 +65,7 @@ TESTED = {
     ),
     "docs/operations/containers.md": (6, "system/docs/test_containers.py", "system/deploy/test_one_process_compose.py"),
     "docs/operations/monitoring.md": (1, "system/deploy/test_one_server.py"),
-    "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py"),
+    "docs/operations/one-server.md": (4, "system/deploy/test_going_live.py", "system/docs/test_rehearsals.py"),
     "docs/operations/processes.md": (
         4,
         "system/deploy/test_one_server.py",
