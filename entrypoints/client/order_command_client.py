@@ -6,6 +6,7 @@
 Every command accepts an idempotency `key`. After an error, you can safely retry the command with the same key.
 """
 
+from types import TracebackType
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.command import Command
@@ -259,5 +260,7 @@ class OrderDesk:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_: object) -> None:
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
         self.close()
