@@ -19,6 +19,7 @@ from tests.kit.program import Program
 FIRST_RELEASE = "864e6a2"
 SECOND_RELEASE = "8a9f0ee"
 RELEASE_0_3_0 = "9ee25b51"
+RELEASE_0_4_0 = "9e9536c4"
 STORED_FORMATS = {
     1: FIRST_RELEASE,
     2: "dad5d8c",
@@ -28,6 +29,7 @@ STORED_FORMATS = {
     6: "ecb2787d",
     7: "ca40add4",
     14: "a7be917a",
+    18: "6a25d5f1",
 }
 """A commit that writes each released format in `formats.md`."""
 
