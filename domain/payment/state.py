@@ -203,6 +203,8 @@ class Payment(Struct, frozen=True, kw_only=True):
     receipts: Mapping[str, Receipt] = field(default_factory=dict)  # also those of `external_captures`
     capture_failed: Mapping[str, str] = field(default_factory=dict)  # the gateway's error code
     settled: Mapping[str, Money] = field(default_factory=dict)  # amounts that the gateway will not collect
+    written_off: int = 0  # the part of all settlements that the customer does not pay
+    collected_elsewhere: int = 0  # the part of all settlements that the customer paid outside the gateway
 
     # Orderwright's own refunds, by refund number
     refunds: Mapping[int, Refund] = field(default_factory=dict)
@@ -471,7 +473,10 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
             # The `repaid` part was paid in advance and still counts as received, so it must not also count as settled.
             rest = replace(event.amount, amount=event.amount.amount - event.repaid)
             settled = {**payment.settled, event.fulfillment_id: rest}
-            return replace(payment, settled=settled, capture_failed=failed)
+            payment = replace(payment, settled=settled, capture_failed=failed)
+            if event.how == "written_off":
+                return replace(payment, written_off=payment.written_off + event.amount.amount)
+            return replace(payment, collected_elsewhere=payment.collected_elsewhere + event.amount.amount)
 
         # Voids
         case events.VoidStarted():

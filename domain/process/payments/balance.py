@@ -13,12 +13,16 @@ can "replace" it by paying the customer that money.
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from orderwright.domain.order.events import SettledElsewhere
 from orderwright.domain.payment import Payment
 from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments import non_gateway_refunds
 from orderwright.domain.process.payments.capture_amounts import (
+    gross_value,
     has_credit,
     unapplied_surcharges,
+    units_not_cancelled,
     unused_credit,
     value_handed_over,
     value_not_cancelled,
@@ -40,6 +44,10 @@ class Balance:
     - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
     - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back, and money that
       the customer got back twice.
+    - `elsewhere`: each payment outside the gateway, such as a gift card or the payment in a connected shop.
+    - `repaid`: paid back outside the gateway, by staff or by a connected shop.
+    - `goods`: the price of all that is not cancelled, with shipping and fees.
+    - `owed`: what the shop must still pay back, by any means. `due`: what the customer must still pay.
     """
 
     received: int
@@ -50,6 +58,28 @@ class Balance:
     shipped: int
     overpaid: int
     shortfall: int
+    elsewhere: tuple[SettledElsewhere, ...]
+    repaid: int
+    goods: int
+    written_off: int
+    owed: int
+    due: int
+
+    @property
+    def paid_elsewhere(self) -> int:
+        return sum(part.amount for part in self.elsewhere)
+
+    @property
+    def paid(self) -> int:
+        return self.received + self.paid_elsewhere
+
+    @property
+    def returned(self) -> int:
+        return self.refunded + self.repaid + self.lost
+
+    @property
+    def net_paid(self) -> int:
+        return self.paid - self.returned
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -82,7 +112,20 @@ def balance(view: OrderView) -> Balance:
     unpaid = shipped.amount - (kept - repaid(view))
     shortfall = min(unpaid, _returned_unintentionally(view, currency))
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
+    elsewhere = () if view.process.shop.is_unpaid() else view.placed.settled
+    if payment.collected_elsewhere:
+        elsewhere += (SettledElsewhere(by="elsewhere", amount=payment.collected_elsewhere),)
+    outside_debt = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
+    outside_debt -= view.process.settled.get("outside", 0)
+    settled_shares = sum(share.amount.amount for share in shares if share.state == "elsewhere")
+    unsent = sum(share.amount.amount for share in shares if share.is_unsent())
     return Balance(
+        elsewhere=elsewhere,
+        repaid=sum(view.process.settled.values()) + settled_shares + view.process.shop.unexplained_refunds(),
+        goods=gross_value(view.placed, units_not_cancelled(view)),
+        written_off=payment.written_off,
+        owed=max(0, overpaid) + max(0, outside_debt) + unsent,
+        due=to_charge(view, value_not_cancelled(view).amount),
         received=received,
         refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
         disputed=sum(money.amount for money in open_disputes if money.currency == currency),
