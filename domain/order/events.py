@@ -427,6 +427,26 @@ class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
         return "payment method changed"
 
 
+class PaidElsewhere(TimelineEvent, frozen=True, kw_only=True):
+    """After a failed payment, the customer paid the amount due outside the gateway. `by` recorded that payment.
+
+    The amount counts like an entry of `OrderPlaced.settled` whose means of payment is `elsewhere`.
+    """
+
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+
+    @property
+    def settled(self) -> SettledElsewhere:
+        """The entry that this payment adds to the order's `settled`."""
+        return SettledElsewhere(by="elsewhere", amount=self.amount.amount)
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} paid elsewhere"
+
+
 class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
     """The shipping address was changed. The risk is assessed again and unused labels are replaced.
 
@@ -520,6 +540,7 @@ OrderEvent = (
     | OrderEdited
     | EditRefused
     | PaymentTokenChanged
+    | PaidElsewhere
     | ShippingAddressChanged
     | AssignmentReduced
     | AssignmentExtended

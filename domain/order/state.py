@@ -58,6 +58,7 @@ class Order(Struct, frozen=True, kw_only=True):
     former_people: tuple[Sealed, ...] = ()  # the personal data before each change
     payment_token: str = ""  # empty until the original token is replaced
     former_tokens: tuple[str, ...] = ()
+    has_late_payment: bool = False  # `PaidElsewhere` has added to `placed.settled`, possibly after a capture
 
     # Holds
     holds: Mapping[str, Hold] = field(default_factory=dict)  # the active ones by name; see `holds.py`
@@ -190,6 +191,8 @@ def evolve(order: Order, event: events.OrderEvent) -> Order:  # noqa: C901, PLR0
             return _finish_edit(order, status="refused", refusal=event)
         case events.PaymentTokenChanged(token=token):
             return replace(order, payment_token=token, former_tokens=order.payment_tokens())
+        case events.PaidElsewhere():
+            return _apply_paid_elsewhere(order, event)
         case events.ShippingAddressChanged():
             return _apply_address_change(order, event)
         case events.AssignmentReduced():
@@ -366,6 +369,17 @@ def _reduce_assignments(
         if units:
             kept.append(replace(assignment, units=units))
     return tuple(kept)
+
+
+def _apply_paid_elsewhere(order: Order, event: events.PaidElsewhere) -> Order:
+    """Add the payment also to the order before its edits, because it replaces that order's payment at the gateway."""
+
+    def with_payment(placed: events.OrderPlaced | None) -> events.OrderPlaced | None:
+        return replace(placed, settled=(*placed.settled, event.settled)) if placed else None
+
+    return replace(
+        order, placed=with_payment(order.placed), original=with_payment(order.original), has_late_payment=True
+    )
 
 
 def _apply_address_change(order: Order, event: events.ShippingAddressChanged) -> Order:

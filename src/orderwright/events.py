@@ -76,6 +76,7 @@ from orderwright.domain.order.events import OrderClosed as OrderClosed
 from orderwright.domain.order.events import OrderEdited as OrderEdited
 from orderwright.domain.order.events import OrderPlaced as OrderPlaced
 from orderwright.domain.order.events import OutcomeCorrected as OutcomeCorrected
+from orderwright.domain.order.events import PaidElsewhere as PaidElsewhere
 from orderwright.domain.order.events import PaymentTokenChanged as PaymentTokenChanged
 from orderwright.domain.order.events import RiskAssessed as RiskAssessed
 from orderwright.domain.order.events import Service as Service

@@ -146,6 +146,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "at": "timestamp",
         "code?": "nonblank",
     },
+    "PaidElsewhere": {"amount": MONEY, "by": "nonblank", "note": "text or encrypted", "at": "timestamp"},
     "PaymentTokenChanged": {"token": "nonblank", "by": "nonblank", "at": "timestamp"},
     "ShippingAddressChanged": {"person": ENCRYPTED, "country": "country", "by": "nonblank", "at": "timestamp"},
     "AssignmentReduced": {"fulfillment_id": "fulfillment", "units": [UNITS], "at": "timestamp"},

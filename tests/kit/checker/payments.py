@@ -69,7 +69,7 @@ def _parcels_unpaid(model: OrderModel, at_gateway: dict[tuple[str, str], list[Ro
 def _check_all_amounts(evidence: Evidence) -> Findings:
     lost = lost_events(evidence, "capture")
     for order_id, events in evidence.orders.items():
-        is_edited = any(event.type == "EditRequested" for event in events)
+        is_edited = any(event.type in ("EditRequested", "PaidElsewhere") for event in events)
         yield from (_check_edited_amounts if is_edited else _check_amounts)(order_id, events, lost)
         yield from _unapproved_edits(order_id, events) if is_edited else ()
 
@@ -88,6 +88,8 @@ def _unapproved_edits(order_id: str, events: Sequence[Event]) -> Findings:
         elif event.type == "ParcelSettled" and accepted:  # if these goods left first, it also covers the shipping
             approved += max(0, event.data["amount"]["amount"] - accepted)
             accepted = 0
+        elif event.type == "PaidElsewhere":  # it replaces a part of the payment at the gateway
+            approved -= event.data["amount"]["amount"]
         elif event.type == "OrderEdited":
             price = model.price_of_units(model.ordered - model.cancelled)
             if price > approved + sum(model.surcharges.values()):

@@ -256,6 +256,11 @@ def _edit_ended(model: OrderModel, event: Event) -> None:
     model.editing = None
 
 
+def _paid_elsewhere(model: OrderModel, event: Event) -> None:
+    part = {"by": "elsewhere", "amount": event.data["amount"]["amount"]}
+    model.placed = {**model.placed, "settled": [*model.placed.get("settled", []), part]}
+
+
 def _edited(model: OrderModel, event: Event) -> None:
     data, placed = event.data, model.placed
     settled = [*placed.get("settled", []), *([data["settled"]] if "settled" in data else [])]
@@ -534,6 +539,7 @@ _HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
     "LinesCancelled": _cancelled,
     "EditRequested": _edit_requested,
     "OrderEdited": _edited,
+    "PaidElsewhere": _paid_elsewhere,
     "EditRefused": _edit_ended,
     "AssignmentReduced": _reduced,
     "ShippingAddressChanged": _address_changed,

@@ -26,6 +26,7 @@ _ORDER = """
     planned      LinesCancelled         open
     cancelling   RiskAssessed           cancelling
     open         PaymentTokenChanged    open
+    open         PaidElsewhere          open
     open         ShippingAddressChanged open
     open         AssignmentReduced      open
     cancelling   CancellationRequested  cancelling
