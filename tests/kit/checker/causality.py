@@ -145,6 +145,8 @@ def _requires_stock_and_label(event: Event, model: OrderModel, positions: Positi
 
 def _requires_handover(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
     fulfillment_id = str(event.data["fulfillment_id"])
+    if fulfillment_id == f"{model.order_id}+0" and model.placed["payment_token"].startswith(PREPAID_PREFIXES):
+        return  # the checkout has captured this money, and no parcel has used it
     unplanned = ("SentAnyway", _subject(event)) if event.category == "stock" else ("ShipmentAccepted", fulfillment_id)
     if ("HandedOver", fulfillment_id) not in positions and unplanned not in positions:
         yield f"before {fulfillment_id} was handed over"

@@ -66,7 +66,7 @@ FAILURE = {**RESPONSE, "code": "nonblank"}
 INTENT = {**RESPONSE, "ordinal": "count"}
 PAID = {**RESPONSE, "reference": "nonblank", "amount": MONEY}
 SENT = {"tracking": "text", "carrier": "text", "by": "nonblank", "at": "timestamp"}
-SHARE = {"fulfillment_id": "fulfillment", "amount": MONEY}
+SHARE = {"fulfillment_id": "capture", "amount": MONEY}
 REFUND_SHARE = {"number": "count", **SHARE}
 EXTERNAL = {"payment": "nonblank", "amount": MONEY, "at": "timestamp"}
 PARCEL_DETAILS = {
@@ -164,8 +164,8 @@ SHAPES: dict[str, dict[str, Any]] = {
     "Authorized": {**PAID, "reference": "text", "expires_at": "timestamp"},
     "AuthorizationExpiring": {"at": "timestamp"},
     "AuthorizationDeclined": {**FAILURE, "kind": {"hard", "soft"}},
-    "CaptureStarted": {**INTENT, "fulfillment_id": "fulfillment", "amount": MONEY},
-    "Captured": {**PAID, "reference": "text", "fulfillment_id": "fulfillment"},
+    "CaptureStarted": {**INTENT, "fulfillment_id": "capture", "amount": MONEY},
+    "Captured": {**PAID, "reference": "text", "fulfillment_id": "capture"},
     "CaptureFailed": {**FAILURE, "fulfillment_id": "fulfillment"},
     "ParcelSettled": {
         "fulfillment_id": "fulfillment",
@@ -190,7 +190,7 @@ SHAPES: dict[str, dict[str, Any]] = {
     },
     "RefundStarted": {**RESPONSE, **REFUND_SHARE},
     "Refunded": {**PAID, **REFUND_SHARE},
-    "RefundRefused": {**FAILURE, "number": "count", "fulfillment_id": "fulfillment"},
+    "RefundRefused": {**FAILURE, "number": "count", "fulfillment_id": "capture"},
     "RefundBounced": {**FAILURE, **REFUND_SHARE},
     "RefundSettled": {
         **REFUND_SHARE,
@@ -209,7 +209,7 @@ SHAPES: dict[str, dict[str, Any]] = {
         "at": "timestamp",
     },
     "FraudAlertClosed": {"reference": "nonblank", "outcome": "nonblank", "at": "timestamp"},
-    "RefundPending": {**RESPONSE, "number": "count", "fulfillment_id": "fulfillment", "reference": "nonblank"},
+    "RefundPending": {**RESPONSE, "number": "count", "fulfillment_id": "capture", "reference": "nonblank"},
     "PaymentSyncRequested": {"reason": "nonblank", "at": "timestamp"},
     "PaymentSynced": {"at": "timestamp", "unused?": [{"token": "nonblank", "amount": MONEY}]},
     "CapturedExternally": {**EXTERNAL, "capture_id": "nonblank", "from_authorization": "amount"},
@@ -581,6 +581,7 @@ META = {
 }
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_PREPAYMENT = re.compile(rf"{_KEY.pattern}\+0")  # the part of a prepayment that pays for no parcel
 _FULFILLMENT = re.compile(rf"{_KEY.pattern}\+([1-9]\d*|s[1-9]\d*\+0)")  # a parcel, or the payment for an edit
 
 
@@ -603,6 +604,7 @@ _LEAVES: dict[str, Callable[[Any], Any]] = {
     "date": lambda value: isinstance(value, str) and re.fullmatch(r"\d{4}-\d\d-\d\d", value),
     "key": lambda value: isinstance(value, str) and _KEY.fullmatch(value),
     "key or empty": lambda value: value == "" or _LEAVES["key"](value),
+    "capture": lambda value: isinstance(value, str) and (_FULFILLMENT.fullmatch(value) or _PREPAYMENT.fullmatch(value)),
     "fulfillment": lambda value: isinstance(value, str) and _FULFILLMENT.fullmatch(value),
     "currency": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{3}", value),
     "country": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{2}", value),
