@@ -249,6 +249,10 @@ class Settings(BaseModel):
         None,
         description="Stripe webhook signing secrets (whsec_...), separated by spaces",
     )
+    stripe_multicapture: bool = Field(
+        default=True,
+        description="request multicapture for saved cards; turn it off if Stripe's standard pricing applies",
+    )
     stripe_url: str = Field("https://api.stripe.com", description="base URL of the Stripe API")
     carrier_service: Annotated[str, Field(pattern=rf"^(easypost|manual|{URL}|{FACTORY})?$")] = Field(
         "",

@@ -99,6 +99,8 @@ def init(
     if sys.stdin.isatty():
         for name in QUESTIONS:
             values = _ask_until_valid(cli, values, name)
+    if "stripe_secret_key" in values:
+        values["stripe_multicapture"] = False
     _check(values)
     for created in write_settings(path, values, group_id=group_id):
         cli.echo(f"created {created}")

@@ -5,6 +5,10 @@ It charges a saved card while the customer is not present (/payments/save-and-re
 
 The card authorization from the checkout may expire, or may not cover the order total. In either case, Orderwright needs
 a new authorization. It can request one only if the checkout saved the customer's payment method.
+
+An account without multicapture may reject a request for it, even `if_available`. Orderwright then repeats the charge
+without it, under a second idempotency key. The rejected PaymentIntent stays at Stripe with the same metadata as the
+second one, so every lookup must skip it (`was_rejected`).
 """
 
 from collections.abc import Callable, Mapping
@@ -15,7 +19,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from orderwright.domain import id_encoding, outside
-from orderwright.domain.errors import OrderwrightError, Poison
+from orderwright.domain.errors import Incident, OrderwrightError, Poison
 from orderwright.domain.outside import AuthorizePayment, PaymentDeclined, Pending
 from orderwright.domain.payment.surcharge import ALREADY_USED, edit_of
 from orderwright.infrastructure.gateways.stripe import intent_status
@@ -31,15 +35,17 @@ A = TypeVar("A")
 
 LOOK_BACK = timedelta(days=30)
 """How far back a status lookup searches. No authorization stays unresolved for longer."""
+_MULTICAPTURE: Fields = {"payment_method_options[card][request_multicapture]": "if_available"}
 _AMOUNT_ERROR_CODES = frozenset({"amount_too_small", "amount_too_large"})
 
 
 class Authorizer:
     """Authorizes a payment in the way that its token names."""
 
-    def __init__(self, client: Client, now: Callable[[], datetime]) -> None:
+    def __init__(self, client: Client, now: Callable[[], datetime], *, multicapture: bool) -> None:
         self._client = client
         self._now = now
+        self._multicapture = multicapture
 
     def authorize(self, request: AuthorizePayment) -> intent_status.Authorization:
         payment_method = parse_token(request.token)
@@ -55,6 +61,23 @@ class Authorizer:
         return self._accept_checkout(request, payment_method, self._find_charge)
 
     def _charge(self, request: AuthorizePayment, payment_method: SavedMethod) -> intent_status.Authorization:
+        multicapture = self._multicapture or payment_method.had_multicapture
+        try:
+            intent = self._create_intent(request, payment_method, request.key, multicapture=multicapture)
+        except Incident:
+            # Stripe knows the key with other parameters. If the setting has changed since the first attempt, this is
+            # the original request. For any other difference, it raises the same error.
+            multicapture = not multicapture
+            intent = self._create_intent(request, payment_method, request.key, multicapture=multicapture)
+        if multicapture and isinstance(intent, Problem) and _is_invalid_request(intent):
+            intent = self._create_intent(request, payment_method, f"{request.key}:single", multicapture=False)
+        if isinstance(intent, Problem) and _is_decline(intent):
+            return intent_status.to_decline(intent)
+        return intent_status.to_authorization(require_success(intent), request, self._now())
+
+    def _create_intent(
+        self, request: AuthorizePayment, payment_method: SavedMethod, key: str, *, multicapture: bool
+    ) -> Intent | Problem:
         fields = {
             "amount": to_stripe(request.amount),
             "currency": request.amount.currency.lower(),
@@ -65,14 +88,11 @@ class Authorizer:
             "confirm": "true",
             "off_session": "true",
             "error_on_requires_action": "true",
-            "payment_method_options[card][request_multicapture]": "if_available",
+            **(_MULTICAPTURE if multicapture else {}),
             **tags.authorization_fields(request.order_id, request.key),
             **WITH_CHARGE,
         }
-        intent = self._client.send("payment_intents", to_stripe_key(request.key), fields, Intent)
-        if isinstance(intent, Problem) and _is_decline(intent):
-            return intent_status.to_decline(intent)
-        return intent_status.to_authorization(require_success(intent), request, self._now())
+        return self._client.send("payment_intents", to_stripe_key(key), fields, Intent)
 
     def _find_charge(
         self, request: AuthorizePayment, payment_method: SavedMethod
@@ -83,7 +103,8 @@ class Authorizer:
         for summary in self._client.list("payment_intents", Page[IntentSummary], filters):
             if self._client.installation.created(summary.metadata, to_stripe_key(request.key)):
                 intent = self._client.find(intent_path(summary.id), Intent, WITH_CHARGE)
-                return intent_status.to_authorization(intent, request, self._now())
+                if not was_rejected(intent):
+                    return intent_status.to_authorization(intent, request, self._now())
         return None
 
     def _accept_checkout(
@@ -161,15 +182,30 @@ def saved_method_of(intent: Intent) -> SavedMethod | None:
     details = intent.latest_charge.payment_method_details if intent.latest_charge else None
     if details is not None and details.type != "card":
         return None
-    if intent.customer and intent.payment_method and intent.setup_future_usage == "off_session":
-        return SavedMethod(intent.customer, intent.payment_method)
+    card_options = intent.payment_method_options and intent.payment_method_options.card
+    usage = (card_options and card_options.setup_future_usage) or intent.setup_future_usage
+    if intent.customer and intent.payment_method and usage == "off_session":
+        return SavedMethod(intent.customer, intent.payment_method, intent.supports_multicapture)
     return None
+
+
+def was_rejected(intent: Intent) -> bool:
+    """Return whether Stripe created the PaymentIntent, but rejected its parameters instead of asking the bank."""
+    if intent.status not in {"requires_payment_method", "requires_confirmation", "canceled"}:
+        return False
+    error = intent.last_payment_error
+    return _is_invalid_request(error) if error else intent.latest_charge is None
 
 
 def _expired_uncaptured(intent: Intent, now: datetime) -> bool:
     """Return whether the customer authorized the payment and it then timed out, unlike an abandoned checkout."""
     authorized = intent.latest_charge is not None and intent.last_payment_error is None
     return authorized and intent.status == "canceled" and intent_status.has_expired(intent, now)
+
+
+def _is_invalid_request(problem: Problem) -> bool:
+    """Return whether Stripe rejected the parameters. It documents no error code for a feature that an account lacks."""
+    return problem.type == "invalid_request_error" and not _is_decline(problem)
 
 
 def _is_decline(problem: Problem) -> bool:

@@ -19,7 +19,7 @@ from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.authorization import saved_method_of
+from orderwright.infrastructure.gateways.stripe.authorization import saved_method_of, was_rejected
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, Fields, intent_path
 from orderwright.infrastructure.gateways.stripe.intent_status import to_authorization
 from orderwright.infrastructure.gateways.stripe.objects import Intent, IntentSummary, Page, Refund, Session
@@ -36,7 +36,11 @@ def list_calls(client: Client, since: datetime) -> Iterator[ListedCall]:
     created = {"created[gte]": int(since.timestamp())}
     filters: Fields = {**created, "expand[]": "data.latest_charge"}
     for intent in client.list("payment_intents", Page[Intent], filters, with_retries):
-        if tags.KEY in intent.metadata and not client.installation.is_foreign(intent.metadata):
+        if (
+            tags.KEY in intent.metadata
+            and not client.installation.is_foreign(intent.metadata)
+            and not was_rejected(intent)
+        ):
             key = _original(intent.metadata[tags.KEY], encode_id(intent.metadata.get(tags.ORDER, "")))
             at = datetime.fromtimestamp(intent.created, UTC)
             is_open_or_paid = intent.status in {"requires_capture", "succeeded"}
@@ -50,7 +54,7 @@ def list_calls(client: Client, since: datetime) -> Iterator[ListedCall]:
             if key.startswith(_HASHED) and refund.payment_intent:
                 order = client.find(intent_path(refund.payment_intent), IntentSummary).metadata.get(tags.ORDER, "")
                 key = _original(key, encode_id(order))
-            amount = None if refund.status in {"failed", "canceled"} else _listed_amount(refund.amount, refund.currency)
+            amount = None if refund.failure else _listed_amount(refund.amount, refund.currency)
             yield ListedCall(key=key, operation="refund", reference=refund.id, amount=amount, at=since)
 
 
@@ -63,7 +67,7 @@ def calls_of(client: Client, request: FindLostCalls, now: datetime) -> Iterator[
         if reference not in intents and (found := client.find_optional(intent_path(reference), Intent, WITH_CHARGE)):
             intents[reference] = found
     for intent in intents.values():
-        if not _is_tagged_for(client, intent.metadata, request.order_id):
+        if was_rejected(intent) or not _is_tagged_for(client, intent.metadata, request.order_id):
             continue
         key = _original(intent.metadata[tags.KEY], request.order_id)
         answer = _authorization(intent, key, request, now)
@@ -146,8 +150,7 @@ def _refunds(client: Client, intent: Intent, order_id: str) -> Iterator[LostCall
                 amount=from_stripe(refund.amount, refund.currency),
                 request_digest=refund.metadata.get(tags.REQUEST, ""),
             )
-            failed = outside.Refused(code=refund.failure_reason or refund.status)
-            answer = failed if refund.status in {"failed", "canceled"} else paid
+            answer = outside.Refused(code=refund.failure) if refund.failure else paid
             yield LostCall(key=_original(key, order_id), answer=answer, payment=intent.id)
 
 

@@ -17,7 +17,6 @@ from uuid import uuid4
 from pydantic import BaseModel, ValidationError
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.domain import outside_text
 from orderwright.domain.errors import Incident, Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.connection import HttpResponse, is_body_too_large
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
@@ -137,7 +136,7 @@ class Client:
 def require_success(response: M | Problem) -> M:
     """Return the object, or raise `Poison` if Stripe returned an error."""
     if isinstance(response, Problem):
-        raise Poison(f"Stripe rejected the request: {response.reason}: {outside_text.quote(response.message[:300])}")
+        raise Poison(f"Stripe rejected the request: {response.describe()}")
     return response
 
 
@@ -182,9 +181,7 @@ def _parse(response: HttpResponse, expected: type[M]) -> M | Problem:
 
 def _classify_error(response: HttpResponse) -> Problem:
     problem, status = _parse_error(response), response.status
-    message = _describe(response) + (
-        f": {problem.reason}: {outside_text.quote(problem.message[:300])}" if problem else ""
-    )
+    message = _describe(response) + (f": {problem.describe()}" if problem else "")
     if status in {401, 403}:
         raise KeyRefused(message)
     if status == 429:

@@ -34,11 +34,13 @@ _OPTIONAL_READS = {
 class StripeGateway:
     """Thread-safe payment gateway backed by Stripe."""
 
-    def __init__(self, client: Client, *, now: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
+    def __init__(
+        self, client: Client, *, now: Callable[[], datetime] = lambda: datetime.now(UTC), multicapture: bool = True
+    ) -> None:
         self._client = client
         self._now = now
         self.listing = StripePaymentListing(client)
-        self._authorizer = Authorizer(client, now)
+        self._authorizer = Authorizer(client, now, multicapture=multicapture)
 
     def authorize(self, request: outside.AuthorizePayment) -> Authorization:
         return self._authorizer.authorize(request)
@@ -119,13 +121,20 @@ class StripeGateway:
 
 
 def stripe_gateway(
-    secret_key: str, *, base_url: str = API, threads: int, deadline_s: float, bindings: PaymentBindings | None = None
+    secret_key: str,
+    *,
+    base_url: str = API,
+    threads: int,
+    deadline_s: float,
+    bindings: PaymentBindings | None = None,
+    multicapture: bool = True,
 ) -> StripeGateway:
     """Create a Stripe gateway. Raise `Misconfigured` if the secret key is malformed.
 
     `deadline_s` applies to each API call; an operation makes up to five and a status lookup up to five. `threads=0`
-    means a single caller.
+    means a single caller. `multicapture` is the setting `stripe_multicapture`.
     """
     return StripeGateway(
-        Client(secret_key, base_url=base_url, threads=max(1, threads), deadline_s=deadline_s, bindings=bindings)
+        Client(secret_key, base_url=base_url, threads=max(1, threads), deadline_s=deadline_s, bindings=bindings),
+        multicapture=multicapture,
     )

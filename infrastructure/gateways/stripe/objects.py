@@ -5,6 +5,7 @@ from typing import Annotated, Generic, Literal, TypeVar
 
 from pydantic import AfterValidator, BeforeValidator, Field
 
+from orderwright.domain import outside_text
 from orderwright.infrastructure.gateways.card_number_masking import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.responses import Amount, ResponseModel
 
@@ -41,12 +42,16 @@ class Problem(ResponseModel):
     decline_code: Code | None = None
     advice_code: Code | None = None
     param: Code | None = None
-    message: Message = ""
+    message: Message | None = None
 
     @property
     def reason(self) -> str:
         """The most specific error code available."""
         return self.decline_code or self.code or self.type
+
+    def describe(self) -> str:
+        """Return the reason and the start of Stripe's message, which is marked as text from outside."""
+        return f"{self.reason}: {outside_text.quote(self.message[:300])}" if self.message else self.reason
 
 
 class ErrorResponse(ResponseModel):
@@ -87,6 +92,14 @@ class Charge(Resource):
         return multicapture is not None and multicapture.status == "available"
 
 
+class CardOptions(ResponseModel):
+    setup_future_usage: Code | None = None
+
+
+class PaymentMethodOptions(ResponseModel):
+    card: CardOptions | None = None
+
+
 class Intent(Resource):
     """A PaymentIntent retrieved with `expand[]=latest_charge`."""
 
@@ -107,11 +120,16 @@ class Intent(Resource):
     cancellation_reason: Code | None = None
     customer: Id | None = None
     payment_method: Id | None = None
+    payment_method_options: PaymentMethodOptions | None = None
     setup_future_usage: Code | None = None
     metadata: Metadata = Field(default_factory=dict)
     last_payment_error: Problem | None = None
     latest_charge: Charge | None = None
     review: Id | None = None
+
+    @property
+    def supports_multicapture(self) -> bool:
+        return self.latest_charge is not None and self.latest_charge.supports_multicapture
 
 
 class IntentSummary(Resource):
@@ -153,13 +171,18 @@ class FraudWarning(Resource):
 
 
 class Refund(Resource):
-    status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"]
+    status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"] | None
     amount: Amount
     currency: Code
     created: Timestamp = 0
     failure_reason: Code | None = None
     payment_intent: Id | None = None
     metadata: Metadata = Field(default_factory=dict)
+
+    @property
+    def failure(self) -> str:
+        """The reason why the refund failed, or an empty string if it has not failed."""
+        return (self.failure_reason or self.status) if self.status in {"failed", "canceled"} else ""
 
 
 class DisputedCard(ResponseModel):

@@ -56,7 +56,7 @@ class StripePaymentListing:
         if intent is None or self._client.installation.is_foreign(intent.metadata):
             return None
         refunds = with_retries(lambda: list(self._client.list("refunds", Page[Refund], {"payment_intent": reference})))
-        return _to_payment(intent, sum(item.amount for item in refunds if item.status not in {"failed", "canceled"}))
+        return _to_payment(intent, sum(item.amount for item in refunds if not item.failure))
 
     def _intents(self, since: datetime | None) -> Iterator[Page[Intent]]:
         fields: dict[str, str | int] = {"expand[]": "data.latest_charge"}

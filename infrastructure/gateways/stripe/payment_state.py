@@ -125,13 +125,12 @@ def _unpaid_session(session: Session) -> PaymentState | None:
 
 
 def _refund(refund: Refund) -> RefundState:
-    failed = refund.status in {"failed", "canceled"}
     return RefundState(
         reference=refund.id,
         amount=from_stripe(refund.amount, refund.currency),
-        status="failed" if failed else "succeeded" if refund.status == "succeeded" else "pending",
+        status="failed" if refund.failure else "succeeded" if refund.status == "succeeded" else "pending",
         ours=metadata.KEY in refund.metadata,
-        code=(refund.failure_reason or refund.status) if failed else "",
+        code=refund.failure,
     )
 
 

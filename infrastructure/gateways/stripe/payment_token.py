@@ -18,6 +18,7 @@ _SAVED_METHOD_TOKEN = re.compile(r"(cus_\w+)/((?:pm|card|src)_\w+)", re.ASCII)
 class SavedMethod:
     customer: str
     method: str
+    had_multicapture: bool = False  # the checkout payment that saved the card had it
 
 
 def parse_token(token: str) -> SavedMethod | str:
@@ -26,7 +27,7 @@ def parse_token(token: str) -> SavedMethod | str:
     Raises `Poison` for an invalid token. The message omits the token, because it may be a secret.
     """
     if match := _SAVED_METHOD_TOKEN.fullmatch(token):
-        return SavedMethod(*match.groups())
+        return SavedMethod(match[1], match[2])
     if _CHECKOUT_TOKEN.fullmatch(token):
         return token
     raise Poison("invalid Stripe payment token: expected pi_..., cs_... or cus_.../pm_...")

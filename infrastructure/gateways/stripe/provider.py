@@ -40,6 +40,7 @@ def _build(context: AdapterContext) -> "StripeGateway":
         bindings=context.bindings,
         threads=MAX_CONNECTIONS,
         deadline_s=settings.call_deadline_s,
+        multicapture=settings.stripe_multicapture,
     )
     context.exit_stack.callback(gateway.close)
     return gateway

@@ -65,7 +65,7 @@ def capture(client: Client, request: CapturePayment, now: datetime) -> PaymentCa
         current = client.find(path, Intent, WITH_CHARGE)
         if (result := _capture_outcome(current, request, now)) is not None:
             return result
-        if _supports_multicapture(current):
+        if current.supports_multicapture:
             extra_fields["final_capture"] = "false"
     intent = client.send(f"{path}/capture", to_stripe_key(request.key), {**fields, **extra_fields}, Intent)
     if not isinstance(intent, Problem):
@@ -158,13 +158,9 @@ def _captured(intent: Intent, request: CapturePayment) -> PaymentCaptured:
     With a single capture, that total is returned and the domain checks it against the requested amount.
     """
     amount = request.amount
-    if not _supports_multicapture(intent) or intent.amount_received < to_stripe(amount):
+    if not intent.supports_multicapture or intent.amount_received < to_stripe(amount):
         amount = from_stripe(intent.amount_received, intent.currency)
     return PaymentCaptured(reference=intent.latest_charge.id if intent.latest_charge else intent.id, amount=amount)
-
-
-def _supports_multicapture(intent: Intent) -> bool:
-    return intent.latest_charge is not None and intent.latest_charge.supports_multicapture
 
 
 def _void_session(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
@@ -193,10 +189,10 @@ def _refund_outcome(stripe_refund: Refund) -> PaymentRefunded | Refused | Pendin
             return PaymentRefunded(
                 reference=stripe_refund.id, amount=from_stripe(stripe_refund.amount, stripe_refund.currency)
             )
-        case "pending" | "requires_action":
+        case "pending" | "requires_action" | None:
             return Pending(reference=stripe_refund.id, after=_REFUND_POLL_INTERVAL)
         case "failed" | "canceled":
-            return Refused(code=stripe_refund.failure_reason or stripe_refund.status)
+            return Refused(code=stripe_refund.failure)
 
 
 def _to_rejection(problem: Problem) -> Refused:

@@ -10,14 +10,15 @@ class Card:
 
     `max_digits` limits the amount. `refund` is the final outcome of refunds. `disputed` opens a
     dispute as soon as the payment is captured. `reviewed` places the payment in a Radar review, and `warned` gives it an
-    early fraud warning.
+    early fraud warning. `hold_days` is the lifetime of its authorizations, if that differs from a card's.
     """
 
     decline: str = ""
     advice: str = "try_again_later"
     requires_authentication: bool = False
     code: str = "card_declined"
-    type: Literal["card", "link", "us_bank_account"] = "card"
+    type: str = "card"
+    hold_days: int = 0
     max_digits: int = 12
     refund: Literal["succeeds", "takes_time", "fails_later"] = "succeeds"
     disputed: bool = False
@@ -51,5 +52,12 @@ CARDS = {
     "pm_card_chargeDeclinedIncorrectCvc": Card(
         code="incorrect_cvc", decline="incorrect_cvc", advice="confirm_card_data"
     ),
-    "pm_link": Card(type="link", max_digits=8),  # this ID exists only in the fake
+    # The following IDs exist only in the fake.
+    "pm_link": Card(type="link", max_digits=8),
+    "pm_affirm": Card(type="affirm", max_digits=8, hold_days=30),
+    "pm_afterpay": Card(type="afterpay_clearpay", max_digits=8, hold_days=13),
+    "pm_cashapp": Card(type="cashapp", max_digits=8, hold_days=7),
+    "pm_klarna": Card(type="klarna", max_digits=8, hold_days=28),
+    "pm_paypal": Card(type="paypal", max_digits=8, hold_days=10),
+    "pm_paypal_extended": Card(type="paypal", max_digits=8, hold_days=20),
 }

@@ -8,6 +8,7 @@ from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Strip
 
 def create(store: ObjectStore, body: request_bodies.CreateSession) -> StripeObject:
     """Create a session. Its PaymentIntent is not created until the customer pays."""
+    intents.check_card_features(store, body.payment_method_options)
     return store.add(
         "cs_test",
         "checkout.session",

@@ -23,10 +23,17 @@ def attach(store: ObjectStore, method: str, body: Attach) -> StripeObject:
 def resolve_payment_method(store: ObjectStore, method: str, intent: StripeObject) -> str:
     """Return the payment method ID for an intent, saving it for the customer if `setup_future_usage` is set."""
     if method in CARDS:
-        return str(_copy(store, method, intent["customer"] if intent["setup_future_usage"] else None)["id"])
+        is_saved = option_for(intent, CARDS[method], "setup_future_usage") in {"off_session", "on_session"}
+        return str(_copy(store, method, intent["customer"] if is_saved else None)["id"])
     if store.get("payment_method", method)["customer"] != intent["customer"]:
         raise invalid_request("The payment method does not belong to the customer.", param="payment_method")
     return method
+
+
+def option_for(intent: StripeObject, card: Card, name: str) -> str | None:
+    """Return a parameter of the intent. Its value in `payment_method_options` overrides the top-level one."""
+    value: str | None = intent["payment_method_options"].get(card.type, {}).get(name, intent[name])
+    return value
 
 
 def get_card(store: ObjectStore, method: str | None) -> Card:

@@ -2,7 +2,7 @@
 
 from orderwright.infrastructure.simulator.stripe import radar, request_bodies, reversals
 from orderwright.infrastructure.simulator.stripe.cards import Card
-from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
+from orderwright.infrastructure.simulator.stripe.customers import get_card, option_for, resolve_payment_method
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
@@ -125,6 +125,18 @@ def succeed(store: ObjectStore, intent: StripeObject) -> None:
     finish(store, intent, charge)
 
 
+def check_card_features(store: ObjectStore, options: StripeObject) -> None:
+    """Reject `payment_method_options` that request a feature for which the account is not eligible."""
+    if _requests_multicapture(options) and store.behavior.standard_pricing and not store.behavior.multicapture:
+        raise invalid_request(
+            "This account is not eligible for the requested card features.", code="payment_intent_invalid_parameter"
+        )
+
+
+def _requests_multicapture(options: StripeObject) -> bool:
+    return bool(options.get("card", {}).get("request_multicapture") == "if_available")
+
+
 def _check_method(card: Card, amount: int, allowed_types: list[str] | None) -> None:
     if allowed_types and card.type not in allowed_types:
         raise invalid_request(f"The PaymentMethod provided ({card.type}) is not allowed for this PaymentIntent.")
@@ -137,6 +149,8 @@ def _check_method(card: Card, amount: int, allowed_types: list[str] | None) -> N
 def _confirm(store: ObjectStore, intent: StripeObject, *, off_session: bool) -> None:
     """Confirm the intent. With `off_session`, the customer is not available to authenticate."""
     card = get_card(store, intent["payment_method"])
+    if card.type == "card":
+        check_card_features(store, intent["payment_method_options"])
     intent["payment_method"] = resolve_payment_method(store, intent["payment_method"], intent)
     if card.requires_authentication and off_session:
         raise _decline(store, intent, code="authentication_required", decline="authentication_required", advice=None)
@@ -175,7 +189,7 @@ def _charge(store: ObjectStore, intent: StripeObject, card: Card) -> None:
         store.emit_event("charge.pending", charge)
         intent["status"] = "processing"
         store.emit_event("payment_intent.processing", intent)
-    elif intent["capture_method"] == "manual":
+    elif option_for(intent, card, "capture_method") == "manual":
         store.emit_event("charge.succeeded", charge)
         intent.update(status="requires_capture", amount_capturable=intent["amount"])
         store.emit_event("payment_intent.amount_capturable_updated", intent)
@@ -190,9 +204,9 @@ def _charge(store: ObjectStore, intent: StripeObject, card: Card) -> None:
 def _details(store: ObjectStore, intent: StripeObject, card: Card) -> StripeObject:
     if card.type != "card":
         return {"type": card.type, card.type: {}}
-    requested = intent["payment_method_options"].get("card", {}).get("request_multicapture") == "if_available"
+    requested = _requests_multicapture(intent["payment_method_options"])
     details = {"brand": "visa", "last4": "4242"}
-    if intent["capture_method"] != "manual" or card.decline:
+    if option_for(intent, card, "capture_method") != "manual" or card.decline:
         return {"type": "card", "card": details}
     multicapture = {"status": "available" if requested and store.behavior.multicapture else "unavailable"}
     expires_at = store.now() + int(store.behavior.hold_s)
@@ -213,9 +227,11 @@ def finish(store: ObjectStore, intent: StripeObject, charge: StripeObject) -> No
     charge["refunded"] = charge["amount_refunded"] == charge["amount_captured"]
     charge.update(captured=True, paid=True, status="succeeded")
     intent.update(status="succeeded", amount_capturable=0)
-    store.emit_event("charge.captured" if intent["capture_method"] == "manual" else "charge.succeeded", charge)
+    card = get_card(store, intent["payment_method"])
+    is_manual = option_for(intent, card, "capture_method") == "manual"
+    store.emit_event("charge.captured" if is_manual else "charge.succeeded", charge)
     store.emit_event("payment_intent.succeeded", intent)
-    if get_card(store, intent["payment_method"]).disputed:
+    if card.disputed:
         reversals.open_dispute(store, charge)
 
 

@@ -20,6 +20,7 @@ from urllib.parse import parse_qsl
 from pydantic import BaseModel, ValidationError
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, radar, reversals, routes
+from orderwright.infrastructure.simulator.stripe.customers import get_card
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, CreateRefund, to_api_error
 from orderwright.infrastructure.simulator.stripe.settings import DAY_S, Behavior
@@ -300,7 +301,8 @@ def _convert_lists(value: Any) -> Any:  # noqa: ANN401 - arbitrarily nested valu
 def _expire(store: ObjectStore, intent: StripeObject) -> None:
     charge = store.get("charge", intent["latest_charge"])
     card = charge["payment_method_details"].get("card", {})
-    if store.now() < card.get("capture_before", charge["created"] + store.behavior.hold_s):
+    hold_s = get_card(store, charge["payment_method"]).hold_days * DAY_S or store.behavior.hold_s
+    if store.now() < card.get("capture_before", charge["created"] + hold_s):
         return
     if intent["amount_received"]:
         intents.finish(store, intent, charge)

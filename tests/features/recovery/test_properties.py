@@ -22,7 +22,6 @@ from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.domain.values import OrderLine, by_line
 from tests.kit.clerk import Clerk, Facts
 from tests.kit.orders import eur
-from tests.kit.servers.stripe import MULTICAPTURE
 from tests.kit.shop.restorable import STRIPE
 from tests.kit.shop.shop import Shop
 
@@ -175,7 +174,7 @@ def restored(*, payment, sender, behavior, stocked, history, moment, with_comman
         changes = {}
         if payment != "simulator":
             shop.stripe.behave(multicapture="one_capture" not in behavior)
-            changes["payment_token"] = shop.token(payment, **MULTICAPTURE)
+            changes["payment_token"] = shop.token(payment, **shop.stripe.checkout_options())
         if behavior is EXPIRED_LOOKUPS:  # only the command can handle this, and it needs an earlier call to notice it
             with_command = True
             shop.receive("mug", 1)

@@ -36,7 +36,7 @@ from tests.kit.clerk import Clerk, Facts
 from tests.kit.orders import an_order
 from tests.kit.payments.oracle import PRICES, SHIPPING, Loss, Oracle
 from tests.kit.payments.storage import ORDER, Bindings, Inbox
-from tests.kit.servers.stripe import MULTICAPTURE, InProcessAccount
+from tests.kit.servers.stripe import InProcessAccount
 from tests.kit.shop.faulty_stores import FaultyMemory
 from tests.kit.shop.pipeline import InProcessPipeline, order_placed_request, step_once
 
@@ -540,7 +540,10 @@ class Scenario:
             fields |= {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": amount}
             return post("checkout/sessions", fields | {"mode": "subscription"})["id"]
         if "session" not in options:
-            return post("payment_intents", fields | MULTICAPTURE | intent | {"amount": amount, "currency": "eur"})["id"]
+            return post(
+                "payment_intents",
+                fields | self.account.checkout_options() | intent | {"amount": amount, "currency": "eur"},
+            )["id"]
         fields |= {f"payment_intent_data[{name}]": value for name, value in intent.items()}
         fields |= {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": amount}
-        return post("checkout/sessions", fields | MULTICAPTURE | {"mode": "payment"})["id"]
+        return post("checkout/sessions", fields | self.account.checkout_options() | {"mode": "payment"})["id"]

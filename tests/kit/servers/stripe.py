@@ -67,12 +67,13 @@ class _InProcessPool:
 
 
 class InProcessAccount:
-    """A fake Stripe account without a server."""
+    """A fake Stripe account without a server. It has standard pricing until a test calls `behave(multicapture=True)`."""
 
     url = "http://127.0.0.1"  # never connected to
 
     def __init__(self, handler: RequestHandler) -> None:
         self.handler = handler
+        self.behave(standard_pricing=True)
 
     def behave(self, **changes: Any) -> dict[str, Any]:
         return self._request("/control", "PUT", json.dumps(changes))
@@ -93,6 +94,10 @@ class InProcessAccount:
         """Send an API request as the shop would."""
         return self._request(f"/v1/{path}", "POST", urlencode(fields or {}))
 
+    def checkout_options(self) -> dict[str, str]:
+        """Return the fields with which a checkout requests multicapture, if the account has it."""
+        return MULTICAPTURE if self.handler._store.behavior.multicapture else {}
+
     def paid(self, amount: int = 1000, card: str = "pm_card_visa", **overrides: Any) -> str:
         """Authorize a payment as a checkout would and return its ID. `overrides` replaces request fields."""
         fields = {
@@ -101,13 +106,18 @@ class InProcessAccount:
             "payment_method": card,
             "confirm": "true",
             "capture_method": "manual",
-            **MULTICAPTURE,
+            **self.checkout_options(),
             **overrides,
         }
         return str(self.post("payment_intents", fields)["id"])
 
     def customer(self) -> str:
         return str(self.post("customers")["id"])
+
+    def saved_card(self, card: str = "pm_card_visa") -> str:
+        """Save a card for a new customer, and return its payment token."""
+        customer = self.customer()
+        return f"{customer}/{self.post(f'payment_methods/{card}/attach', {'customer': customer})['id']}"
 
     def complete_customer_action(self, identity: str, card: str = "pm_card_visa") -> dict[str, Any]:
         """Complete a Checkout Session or 3D Secure authentication as the customer."""
@@ -128,12 +138,18 @@ class InProcessAccount:
         """Decide a dispute or refund as the bank."""
         return self._request(f"/bank/{object_id}", "POST", json.dumps({"status": status}))
 
-    def gateway(self, secret_key: str = SECRET_KEY, bindings: PaymentBindings | None = None) -> StripeGateway:
-        """Return a real gateway that uses this account and its clock without sockets."""
+    def gateway(
+        self, secret_key: str = SECRET_KEY, bindings: PaymentBindings | None = None, **options: Any
+    ) -> StripeGateway:
+        """Return a real gateway that uses this account and its clock without sockets.
+
+        By default it requests multicapture only if the account has it now.
+        """
+        options.setdefault("multicapture", bool(self.checkout_options()))
         client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10, bindings=bindings)
         client.close()
         client._pool = _InProcessPool(self.handler, secret_key)  # type: ignore[assignment]
-        return StripeGateway(client, now=self.now)
+        return StripeGateway(client, now=self.now, **options)
 
     def all(self, kind: str) -> list[dict[str, Any]]:
         """Return all objects of a type, oldest first."""

@@ -37,7 +37,7 @@ class Backups:
 
     def _connect_stripe(self):
         self.stripe = InProcessAccount(RequestHandler(lambda: self.clock().timestamp()))
-        self.use(replace(self.router, payments=self.stripe.gateway(bindings=Bindings())))
+        self.use(replace(self.router, payments=self.stripe.gateway(multicapture=True, bindings=Bindings())))
 
     def token(self, kind, amount=4499, **fields):
         """Return a Stripe token for a "saved card", an authorized "checkout" or a "prepaid" one."""
@@ -48,8 +48,9 @@ class Backups:
         return self.stripe.paid(amount, capture_method="automatic" if kind == "prepaid" else "manual", **fields)
 
     def at_stripe(self):
-        """Return the amount received per payment, and the amount of each refund."""
-        intents, refunds = self.stripe.all("payment_intent"), self.stripe.all("refund")
+        """Return the amount received per payment that reached the bank, and the amount of each refund."""
+        intents = [intent for intent in self.stripe.all("payment_intent") if intent["latest_charge"]]
+        refunds = self.stripe.all("refund")
         return [intent["amount_received"] for intent in intents], [refund["amount"] for refund in refunds]
 
     def back_up(self):

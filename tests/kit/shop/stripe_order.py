@@ -26,8 +26,8 @@ AUTOMATIC = {"capture_method": "automatic"}
 class OneOrder(InProcessPipeline):
     """A shop with a manual warehouse and one order. Every action runs the worker until no job is due."""
 
-    def __init__(self, account, secret_key=SECRET_KEY):
-        self.account, self.gateway, world = account, account.gateway(secret_key), RecordingGateway()
+    def __init__(self, account, secret_key=SECRET_KEY, **options):
+        self.account, self.gateway, world = account, account.gateway(secret_key, **options), RecordingGateway()
         world._outside = DecryptingGateway(replace(world.services.gateways(), payments=self.gateway), world.key_store)
         super().__init__(FaultyMemory(), world)
         self.store.clock.now = self.started = account.now()

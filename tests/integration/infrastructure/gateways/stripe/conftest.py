@@ -14,7 +14,7 @@ from tests.kit.shop.stripe import StripePipeline
 @pytest.fixture
 def gateway(stripe_account: StripeAccount) -> Iterator[StripeGateway]:
     client = Client(SECRET_KEY, base_url=stripe_account.url, threads=4, deadline_s=10)
-    with closing(StripeGateway(client, now=stripe_account.now)) as gateway:
+    with closing(StripeGateway(client, now=stripe_account.now, multicapture=False)) as gateway:
         yield gateway
 
 
