@@ -51,6 +51,7 @@ class ExportedAmounts:
 
     `tax` covers the lines, shipping and fees. `subtotal` is the price of the lines after all discounts.
     `rounding_step` is the number of minor units to which the shop rounds. `tax_percent` is the sum of the tax rates.
+    `stated_tax` is the shop's own figure for all tax. It is less than `tax` if a negative fee has tax.
     `balance` is what the customer still owes, and `balance_field` is its name in the export.
     """
 
@@ -60,6 +61,7 @@ class ExportedAmounts:
     shipping: int = 0
     shipping_tax: int = 0
     tax: int = 0
+    stated_tax: int | None = None
     tax_included: bool | None = None
     discount: int = 0
     subtotal: int | None = None
@@ -92,14 +94,18 @@ def submission_amounts(amounts: ExportedAmounts) -> dict[str, Any]:
         for line, share in zip(lines, spread(on_goods, [line.amount for line in lines]), strict=True):
             line.tax = share
     fees, order_tax = [*amounts.fees, ("Rounding", total - expected)], added and added - line_tax
-    return {
+    shipping_tax = min(amounts.shipping_tax, order_tax) if added else _included_shipping_tax(amounts, tax, shipping)
+    order = {
         "shipping": shipping,
         "total": total,
         "tax": order_tax,
-        "shipping_tax": min(amounts.shipping_tax, order_tax),
+        "shipping_tax": shipping_tax,
         "discount": discount - sum([amount for _, amount in fees if amount < 0]),
         "fees": [{"name": name, "amount": amount} for name, amount in fees if amount > 0],
     }
+    if amounts.stated_tax is not None and 0 <= amounts.stated_tax <= total:
+        order["tax_in_total"] = amounts.stated_tax
+    return order
 
 
 def check_balance(amounts: ExportedAmounts, total: int, warnings: list[str], *, is_unpaid: bool) -> None:
@@ -130,6 +136,15 @@ def _included_tax_on_goods(amounts: ExportedAmounts, tax: int, goods: int, shipp
     if abs(goods * amounts.tax_percent / (100 + amounts.tax_percent) - tax) <= len(amounts.lines):
         return tax
     return tax * goods // (goods + shipping)
+
+
+def _included_shipping_tax(amounts: ExportedAmounts, tax: int, shipping: int) -> int:
+    """Return the tax that shipping includes. If the export does not state it, it is the tax that the lines leave."""
+    rest = tax - sum([line.tax for line in amounts.lines])
+    has_fees = any(amount for _, amount in amounts.fees)
+    if amounts.shipping_tax or has_fees:
+        rest = min(rest, amounts.shipping_tax)
+    return max(0, min(rest, shipping))
 
 
 def _added_tax(amounts: ExportedAmounts, tax: int) -> tuple[int, ...]:

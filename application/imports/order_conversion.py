@@ -260,7 +260,8 @@ def _lines_and_amounts(
     order["lines"] = [_line(line, index, options, warnings) for index, line in enumerate(amounts.lines)]
     if order["total"]:
         order["settled"] = [{"by": payer, "amount": order["total"]}]
-    return {name: value for name, value in order.items() if value or name in {"lines", "shipping", "total"}}
+    kept_if_zero = {"lines", "shipping", "total", "tax_in_total"}
+    return {name: value for name, value in order.items() if value or name in kept_if_zero}
 
 
 def _line(line: ExportedLine, index: int, options: ImportOptions, warnings: list[str]) -> dict[str, Any]:

@@ -71,6 +71,7 @@ class ShopifyOrder(ExportedOrder):
         shipping = [line for line in order.children("shipping_lines") if not line.flag("is_removed")]
         current = "current_" if order.has("current_total_price") else ""
         allocated = any(part.array("discount_allocations") for part in items + order.children("shipping_lines"))
+        tax = self._money(order, f"{current}total_tax")
         return ExportedAmounts(
             currency=self._currency,
             lines=lines,
@@ -81,7 +82,8 @@ class ShopifyOrder(ExportedOrder):
             ],
             shipping=sum(self._money(line, "price") - self._discount(line) for line in shipping),
             shipping_tax=sum(map(self._tax, shipping)),
-            tax=self._money(order, f"{current}total_tax"),
+            tax=tax,
+            stated_tax=tax if order.has(f"{current}total_tax") else None,
             tax_included=order.flag("taxes_included") if order.has("taxes_included") else None,
             discount=0 if allocated else self._money(order, f"{current}total_discounts"),
             total=self._money(order, f"{current}total_price"),

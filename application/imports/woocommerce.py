@@ -92,6 +92,7 @@ class WooCommerceOrder(ExportedOrder):
             shipping=order.amount("shipping_total", currency),
             shipping_tax=order.amount("shipping_tax", currency),
             tax=order.amount("total_tax", currency) - self._negative_fee_tax(currency),
+            stated_tax=order.amount("total_tax", currency) if order.has("total_tax") else None,
             tax_included=False,
             total=order.amount("total", currency) + sum(card.amount("amount", currency) for card in gift_cards),
             rounding_step=10 ** EXPONENTS[currency] if without_decimals else 1,

@@ -64,6 +64,7 @@ class OrderSnapshot:
     - `uncaptured`: the amount that was authorized and is not captured, also if the authorization has expired.
     - `refunded`: the total of all successful refunds. `itemized` is the part of it that pays for named units or for
       shipping. `pending_refunds` is the total of those that have neither succeeded nor failed.
+    - `refunded_tax`: the tax that the shop states for `refunded`, or None if that is unknown.
     - `restocked`: the refunded units by line ID that staff have put back into the shop's stock. Unshipped units count
       only if `ShopLine.refunded` includes them.
     - `reserved`: the units by SKU that the shop has taken from its available stock for this order and not put back. If
@@ -90,6 +91,7 @@ class OrderSnapshot:
     uncaptured: int = 0
     refunded: int = 0
     itemized: int = 0
+    refunded_tax: int | None = None
     pending_refunds: int = 0
     restocked: Mapping[str, int] = field(default_factory=dict)
     reserved: Mapping[str, int] = field(default_factory=dict)

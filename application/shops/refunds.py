@@ -45,7 +45,7 @@ def record_refunds(draft: Draft, order: OrderSnapshot) -> None:
     new_refund = draft.view.money(max(0, order.refunded - recorded_before.refunded))
     itemized = max(0, order.itemized - recorded_before.itemized)
     if new_refund.amount:
-        draft.record(ShopRefundRecorded(amount=new_refund, itemized=itemized, at=now))
+        draft.record(ShopRefundRecorded(amount=new_refund, itemized=itemized, total_tax=order.refunded_tax, at=now))
     if _may_repay_twice(draft, order, new_refund.amount):
         cause = "the shop refunds cancelled goods whose price was already repaid"
         draft.conflict(cause, is_payment_in_doubt=True)

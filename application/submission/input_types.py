@@ -79,6 +79,7 @@ class LineInput(TypedDict, total=False):
     amount: Required[int]
     name: str | None
     tax: int | None
+    added_tax: int | None
     discount: int | None
     weight_g: int | None
     digital: bool | None
@@ -133,7 +134,9 @@ class OrderInput(TypedDict, total=False):
     language: str | None
     tax: int | None
     shipping_tax: int | None
+    tax_in_total: int | None
     discount: int | None
+    shipping_discount: int | None
     fees: Sequence[FeeInput | _PartVariable] | None
     settled: Sequence[SettledInput | _PartVariable] | None
     service: str | None

@@ -135,6 +135,7 @@ class Line(Part):
     amount: Amount = Field(description="Total price of the line, in minor units.", examples=[2590])
     name: Text | None = Field(default=None, description="Product name.", examples=["Tea, 500 g"])
     tax: Amount = Field(default=0, description="Tax included in `amount`.")
+    added_tax: Amount = Field(default=0, description="The part of the order's `tax` that is on this line.")
     discount: Amount = Field(default=0, description="Discount already deducted from `amount`.")
     weight_g: int = Field(default=0, ge=0, le=MAX_WEIGHT, description="Total weight of the line, in grams.")
     digital: bool = Field(
@@ -225,11 +226,15 @@ class OrderSubmission(Part):
     )
     tax: Amount = Field(default=0, description="Order-level tax that is not already included in the other amounts.")
     shipping_tax: Amount = Field(
-        default=0, description="The part of `tax` that is on shipping. It is captured and refunded with shipping."
+        default=0, description="Tax on shipping. It is a part of `tax`, or included in `shipping` if `tax` is 0."
+    )
+    tax_in_total: Amount | None = Field(
+        default=None, description="All tax that `total` contains, for the sales report. Use 0 for a tax-free order."
     )
     discount: Amount = Field(
         default=0, description="Order-level discount that is not already deducted from the other amounts."
     )
+    shipping_discount: Amount = Field(default=0, description="The part of `discount` that is on shipping.")
     fees: tuple[Fee, ...] = Field(default=(), max_length=MAX_PARTS)
     settled: tuple[Settled, ...] = Field(
         default=(), max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."

@@ -32,6 +32,8 @@ _UNHASHED_FIELDS = {
     "tags",
     "fields",
     "shipping_tax",
+    "shipping_discount",
+    "tax_in_total",
     "shop",
     "shop_order_id",
     "shop_order_number",
@@ -50,7 +52,8 @@ def content_hash(order: OrderSubmission) -> str:
         return _shipment_hash(order)
     content = order.model_dump(exclude=_UNHASHED_FIELDS, exclude_defaults=True)
     for line in content["lines"]:
-        line.pop("line_id", None)  # a shop that starts to send it may resubmit older orders
+        line.pop("line_id", None)  # a shop that starts to send these may resubmit older orders
+        line.pop("added_tax", None)
     return sha256(orjson.dumps(content, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
 
@@ -109,6 +112,9 @@ def to_placed(
         placed_at=now,
         tax=order.tax,
         discount=order.discount,
+        shipping_discount=order.shipping_discount,
+        included_shipping_tax=0 if order.tax else order.shipping_tax,
+        tax_in_total=order.tax_in_total,
         fees=tuple(
             [Fee(name=fee.name, amount=fee.amount + share) for fee, share in zip(order.fees, shares.fees, strict=True)]
         ),

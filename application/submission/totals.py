@@ -29,9 +29,7 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
     expected = sum([line.amount for line in order.lines]) + order.shipping + fees + order.tax - order.discount
     if expected != order.total:
         yield FieldError(field="total", reason=_describe_mismatch(order, expected))
-    if order.shipping_tax > order.tax:
-        reason = "is more than tax; include it in tax, or omit it if shipping already includes it"
-        yield FieldError(field="shipping_tax", reason=reason)
+    yield from _tax_and_discount_errors(order)
     settled = sum([part.amount for part in order.settled]) if order.settled else 0
     if settled > order.total:
         yield FieldError(field="settled", reason="is more than the total")
@@ -40,6 +38,27 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
             field="payment",
             reason="is missing; it is required unless the order is free or fully settled (paid outside the gateway)",
         )
+
+
+def _tax_and_discount_errors(order: OrderSubmission) -> Iterator[FieldError]:
+    """Yield an error for each stated part that exceeds its whole."""
+    on_shipping = _added_shipping_tax(order)
+    if on_shipping > order.tax:
+        yield FieldError(field="shipping_tax", reason="is more than tax; if an order has tax, that must include it")
+    elif on_shipping + sum([line.added_tax for line in order.lines]) > order.tax:
+        yield FieldError(field="tax", reason="must include shipping_tax and the added_tax of all lines")
+    if order.shipping_discount > order.discount:
+        yield FieldError(field="shipping_discount", reason="is more than discount, which must include it")
+    elif order.shipping_discount > order.shipping:
+        yield FieldError(field="shipping_discount", reason="is more than shipping; give shipping before its discount")
+    elif not order.tax and order.shipping_tax > order.shipping - order.shipping_discount:
+        yield FieldError(field="shipping_tax", reason="is more than the price of shipping, which must include it")
+    if (order.tax_in_total or 0) > order.total:
+        yield FieldError(field="tax_in_total", reason="is more than the total")
+
+
+def _added_shipping_tax(order: OrderSubmission) -> int:
+    return order.shipping_tax if order.tax else 0
 
 
 def _describe_mismatch(order: OrderSubmission, expected: int) -> str:
@@ -60,13 +79,19 @@ def _describe_mismatch(order: OrderSubmission, expected: int) -> str:
 def prorate_tax_and_discount(order: OrderSubmission) -> Shares:
     """Distribute tax and discount in proportion to the line amounts. Free lines get no share.
 
-    The tax on shipping goes to shipping. A discount that exceeds the lines reduces shipping and then fees.
+    The parts that the order states for a line or for shipping go there. A discount that exceeds the lines reduces
+    shipping and then fees.
     """
     amounts = [line.amount for line in order.lines]
     fees = [fee.amount for fee in order.fees]
-    extra = order.tax - order.discount
-    if extra == 0 and not order.shipping_tax:
+    if not (order.tax or order.discount):
         return Shares([0] * len(amounts), 0, [0] * len(fees))
-    lines_share = max(extra - order.shipping_tax, -sum(amounts)) if any(amounts) else 0
+    added = [line.added_tax for line in order.lines]
+    extra = order.tax - sum(added) - order.discount
+    for_lines = extra - _added_shipping_tax(order) + order.shipping_discount
+    lines_share = max(for_lines, -sum(amounts)) if any(amounts) else 0
     shipping_share = max(extra - lines_share, -order.shipping)
-    return Shares(spread(lines_share, amounts), shipping_share, spread(extra - lines_share - shipping_share, fees))
+    fees_share = max(extra - lines_share - shipping_share, -sum(fees))
+    on_added_tax = extra - lines_share - shipping_share - fees_share  # a discount can cover even the tax
+    parts = zip(added, spread(lines_share, amounts), spread(on_added_tax, added), strict=True)
+    return Shares([sum(part) for part in parts], shipping_share, spread(fees_share, fees))

@@ -25,7 +25,9 @@ MAX_INSPECTED = 1_000
 CARD_DATA = "card data is not accepted: remove it and send only the payment gateway's token as payment.token"
 
 _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securitycode", "security_code")
-_MONEY_FIELDS = frozenset({"amount", "shipping", "total", "tax", "discount"})
+_MONEY_FIELDS = frozenset(
+    {"amount", "shipping", "total", "tax", "added_tax", "shipping_tax", "tax_in_total", "discount", "shipping_discount"}
+)
 _NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # at most four digits
 _SYNONYMS = {  # field names used by other systems, for suggestions
     "order_id": ("id", "order", "number", "order_number", "order_no", "reference"),

@@ -113,6 +113,9 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     display only. `settled` lists the parts of the total that are paid outside the payment gateway. `amount_step` is the
     smallest increment, in minor units, in which the gateway can capture or refund money.
 
+    `shipping_discount` is the part of `discount` that is on shipping. `included_shipping_tax` was included in the
+    submitted shipping fee, so it is no part of `tax`. `tax_in_total` is all tax of the order, if the shop stated it.
+
     The order is neither charged nor shipped before `not_before`. `letters` lists the optional customer emails enabled
     for the order. `pickup_at` is the warehouse at which the customer collects the order. `shop`, `shop_order_id` and
     `shop_order_number` identify an imported order in the shop that it came from.
@@ -121,7 +124,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     its number. Its components are in `lines`, numbered after the last submitted line.
     """
 
-    SCHEMA = 6
+    SCHEMA = 7
 
     order_id: str
     customer: str
@@ -151,6 +154,9 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     shop_order_id: str = ""
     shop_order_number: str = ""
     bundles: tuple[BundleLine, ...] = ()
+    shipping_discount: int = 0
+    included_shipping_tax: int = 0
+    tax_in_total: int | None = None
 
     def ordered_lines(self) -> tuple[OrderLine, ...]:
         """Return the lines as the customer ordered them: with bundles instead of their components."""
@@ -170,12 +176,13 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
         The order's discount is spread over the submitted lines by price. A line that an edit appended has a part of it
         only if a swap kept its `share`. A free line, such as a replacement, is worth its price before discounts.
         """
-        subtotal = sum([line.amount - line.share for line in self.lines if not line.edit]) if self.discount else 0
+        discount = self.discount - self.shipping_discount
+        subtotal = sum([line.amount - line.share for line in self.lines if not line.edit]) if discount else 0
         values = {}
         for line in self.lines:
             own_amount = line.amount - line.share  # without the order-level tax and discount
             has_order_discount = subtotal and (line.share or not line.edit)
-            order_discount = self.discount * own_amount // subtotal if has_order_discount else 0
+            order_discount = discount * own_amount // subtotal if has_order_discount else 0
             net = max(own_amount - line.tax, 0)
             values[line.number] = net - order_discount if net > order_discount else net + line.discount
         return values

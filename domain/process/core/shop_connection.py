@@ -95,12 +95,18 @@ class ShopOrderRead(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True
         return f"read from the shop {self.shop}: {self.reason or self.status}"
 
 
-class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True):
-    """The connected shop refunded `amount`. `itemized` is the part of it that names lines or shipping."""
+class ShopRefundRecorded(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The connected shop refunded `amount`. `itemized` is the part of it that names lines or shipping.
+
+    `total_tax` is the tax that the shop states for all its refunds of the order so far, or None if that is unknown.
+    """
+
+    SCHEMA = 2
 
     amount: Money
     itemized: int
     at: datetime
+    total_tax: int | None = None
 
     def summary(self) -> str:
         return f"{format_money(self.amount)} refunded in the shop"

@@ -207,6 +207,7 @@ class _Payment(NamedTuple):
     received: int | None = None
     refunded: int = 0
     itemized: int = 0
+    refunded_tax: int | None = None
     pending_refunds: int = 0
     uncaptured: int = 0
     is_paid: bool = False
@@ -291,6 +292,7 @@ def snapshot(document: dict[str, Any], location: str, settings: ShopSettings, *,
         uncaptured=payment.uncaptured,
         refunded=payment.refunded,
         itemized=payment.itemized,
+        refunded_tax=payment.refunded_tax,
         pending_refunds=payment.pending_refunds,
         restocked={key: units for key, units in returned.items() if key in lines},
         counter_movements=[] if is_ignored_test else list(_counter_movements(order, physical, location)),
@@ -454,14 +456,27 @@ def _payment(order: _Order) -> _Payment:
         currency = parse_currency(order.current_total_price_set.presentment_money.currency_code)
         return parse_spreadsheet_amount(money.presentment_money.amount, currency, "amount", ".")
 
-    def itemized(refund: _Refund) -> int:
-        """Return the part of a refund that pays for the units and the shipping that it names."""
+    def named_value(refund: _Refund) -> int:
+        """Return the price of the units and the shipping that a refund names. It can pay more or less."""
         value = 0
         for line in refund.refund_line_items.nodes:
             value += amount(line.subtotal_set) + (0 if order.taxes_included else amount(line.total_tax_set))
         for shipping in refund.refund_shipping_lines.nodes:
             value += amount(shipping.subtotal_amount_set) + amount(shipping.tax_amount_set)
-        return min(value, amount(refund.total_refunded_set))
+        return value
+
+    def itemized(refund: _Refund) -> int:
+        return min(named_value(refund), amount(refund.total_refunded_set))
+
+    def refunded_tax(refunded: int) -> int | None:
+        """Return None if a refund is pending, or pays less than it names. Shopify states no tax for such a part."""
+        paid = [refund for refund in order.refunds if amount(refund.total_refunded_set)]
+        is_pending = refunded != sum(amount(refund.total_refunded_set) for refund in paid)
+        if is_pending or any(itemized(refund) < named_value(refund) for refund in paid):
+            return None
+        taxes = [line.total_tax_set for refund in paid for line in refund.refund_line_items.nodes]
+        taxes += [line.tax_amount_set for refund in paid for line in refund.refund_shipping_lines.nodes]
+        return sum(map(amount, taxes))
 
     status = order.display_financial_status
     refunds = [each for each in order.transactions if each.kind == "REFUND"]
@@ -477,6 +492,7 @@ def _payment(order: _Order) -> _Payment:
             received=received,
             refunded=refunded,
             itemized=min(refunded, sum(map(itemized, order.refunds))),
+            refunded_tax=refunded_tax(refunded),
             pending_refunds=sum(amount(each.amount_set) for each in refunds if each.status in _PENDING),
             uncaptured=max(0, unreceived) if was_authorized else 0,
             is_paid=status in _COLLECTED and owed <= (0 if status == "PARTIALLY_PAID" else _ROUNDING),

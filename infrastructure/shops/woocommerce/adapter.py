@@ -155,7 +155,8 @@ class WooCommerceApi:
         path = f"/orders/{order}/{name}"
         try:
             if name == "refunds":
-                items = list(self._client.all(path, _fields="id,date_created_gmt,amount,line_items,shipping_lines"))
+                fields = "id,date_created_gmt,amount,line_items,shipping_lines,fee_lines"
+                items = list(self._client.all(path, _fields=fields))
             else:  # these lists have no pages
                 items = sorted(self._client.page(path).items, key=lambda item: item["id"])
         except Refused as error:  # the order may have been deleted a moment ago

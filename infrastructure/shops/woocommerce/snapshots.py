@@ -205,6 +205,7 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
     return {
         "refunded": sum(refund.amount("amount", currency) for refund in refunds),
         "itemized": sum(_itemized(refund, order, kinds) for refund in refunds),
+        "refunded_tax": sum(_refunded_tax(refund, currency) for refund in refunds),
         "restocked": restocked,
         "lines": [
             ShopLine(
@@ -217,6 +218,11 @@ def _lines_and_refunds(order: JsonObject, kinds: Mapping[ProductKey, Kind], rela
             if (kind := kinds.get(product_key(item))) != "virtual" and (quantity := item.quantity("quantity"))
         ],
     }
+
+
+def _refunded_tax(refund: JsonObject, currency: str) -> int:
+    parts = [part for name in ("line_items", "shipping_lines", "fee_lines") for part in refund.children(name)]
+    return -sum(part.amount("total_tax", currency) for part in parts)
 
 
 def _itemized(refund: JsonObject, order: JsonObject, kinds: Mapping[ProductKey, Kind]) -> int:

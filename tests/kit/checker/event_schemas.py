@@ -561,6 +561,15 @@ SHAPES_6: dict[str, dict[str, Any]] = {
         "bundles?": [{"line": {**LINE_2, "replaces?": "count"}, "components": [_COMPONENT], "first": "count"}],
     }
 }
+SHAPES_7: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {
+        **SHAPES_6["OrderPlaced"],
+        "shipping_discount?": "count",
+        "included_shipping_tax?": "count",
+        "tax_in_total?": "amount",
+    }
+}
+SHAPES_2["ShopRefundRecorded"] = {**SHAPES["ShopRefundRecorded"], "total_tax?": "amount"}
 SHAPES_2["StockBackordered"] = {
     **SHAPES["StockBackordered"],
     "since": "timestamp?",
@@ -570,7 +579,7 @@ SHAPES_2["StockBackordered"] = {
 }
 SHAPES_2["ReturnCredited"] = {**SHAPES["ReturnCredited"], "fee": "amount"}
 SHAPES_2["StockReceived"] = {**SHAPES["StockReceived"], "transferred": "amount"}
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4, 5: SHAPES_5, 6: SHAPES_6, 7: SHAPES_7}
 META = {
     "command_id": "nonblank",
     "causation_id": "text",

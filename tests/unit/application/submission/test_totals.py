@@ -37,11 +37,14 @@ def test_prorated_amounts_add_up_and_are_never_negative(
 ) -> None:
     gross = sum(amounts) + shipping + tax + sum(fees)
     discount = data.draw(st.integers(0, gross))
+    added_tax = data.draw(st.integers(0, tax))
+    first, *others = lines(*amounts)
     event = placed(
-        lines=lines(*amounts),
+        lines=[first | {"added_tax": added_tax}, *others],
         shipping=shipping,
         tax=tax,
-        shipping_tax=data.draw(st.integers(0, tax)),
+        shipping_tax=data.draw(st.integers(0, tax - added_tax)),
+        shipping_discount=data.draw(st.integers(0, min(shipping, discount))),
         discount=discount,
         fees=[{"name": "Fee", "amount": fee} for fee in fees],
         total=gross - discount,
@@ -107,4 +110,25 @@ def test_tax_on_shipping_goes_to_shipping(discount: int, expected: tuple[int, in
 
 
 def test_tax_on_shipping_must_be_part_of_the_tax() -> None:
-    assert reason(shipping_tax=1).startswith("shipping_tax: is more than tax")
+    order = {"lines": lines(1000), "shipping": 100, "tax": 1, "total": 1101}
+    assert reason(**order, shipping_tax=2).startswith("shipping_tax: is more than tax")
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({"shipping_tax": 101}, "shipping_tax: is more than the price of shipping"),
+        ({"lines": [lines(1000)[0] | {"added_tax": 1}]}, "tax: must include"),
+        ({"shipping_discount": 1}, "shipping_discount: is more than discount"),
+        ({"shipping_discount": 200, "discount": 200, "total": 900}, "shipping_discount: is more than shipping"),
+        ({"tax_in_total": 1101}, "tax_in_total: is more than the total"),
+    ],
+)
+def test_a_stated_part_cannot_exceed_its_whole(changes: dict[str, Any], expected: str) -> None:
+    assert reason(**{"lines": lines(1000), "shipping": 100, "total": 1100} | changes).startswith(expected)
+
+
+def test_stating_the_parts_of_tax_and_discount_does_not_change_the_content_hash() -> None:
+    order = {"lines": lines(1000), "shipping": 100, "tax": 50, "discount": 100, "total": 1050}
+    parts = {"lines": [lines(1000)[0] | {"added_tax": 50}], "shipping_discount": 100, "tax_in_total": 50}
+    assert placed(**order | parts).content_hash == placed(**order).content_hash
