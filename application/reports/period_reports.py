@@ -1,6 +1,6 @@
 """The payment, shipment, return and stock reports for a range of days, computed from the events.
 
-Each report is a row type and a function that streams its rows. `REPORTS` lists them by name.
+Each report is a row type and a function that streams its rows. `REPORTS` lists them by name, with the sales report.
 """
 
 from collections import Counter, defaultdict
@@ -11,11 +11,14 @@ from itertools import chain
 from typing import Any, NamedTuple, get_args
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.job_queue_repair import read_histories
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.stock_cache import EVENTS_PER_READ, STREAMS_PER_READ
 from orderwright.application.ports.store import RecordedEvent, StockStore
 from orderwright.application.queries.point_in_time import HistoryStore, read_history
 from orderwright.application.reports.period import Period
+from orderwright.application.reports.sales import SalesRow, sales_rows
+from orderwright.application.reports.shop_refunds import returns_refunded_in_shop
 from orderwright.application.returns.queries import replacement_links
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as order_aggregate
@@ -28,6 +31,7 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Order, OrderPlaced
 from orderwright.domain.payment import Payment
 from orderwright.domain.process import OrderView, order_stream
+from orderwright.domain.process.core.shop_connection import ShopRefundRecorded
 from orderwright.domain.returns import Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.streams import order_id_of, parse_stream, require_order_id, stock_stream, warehouse_and_sku
 from orderwright.domain.values import Units, major_units
@@ -147,13 +151,20 @@ class ReturnRow(NamedTuple):
 
 def return_rows(store: HistoryStore, period: Period) -> Iterator[ReturnRow]:
     """Yield the period's rows, oldest first. Only one page of orders is in memory."""
-    for page in read_history(
-        store, (*_RETURN_ACTIONS, ReturnReceived, ReturnSettled), since=period.start, until=period.end
-    ):
+    types = (*_RETURN_ACTIONS, ReturnReceived, ReturnSettled, ShopRefundRecorded)
+    for page in read_history(store, types, since=period.start, until=period.end):
         order_ids = {recorded.stream: order_id_of(recorded.stream) or "" for recorded in page}
-        views = {view.order_id: view for view in read_views(store, list(order_ids.values()))}
+        views = {}
+        in_shop: dict[int, dict[int, int]] = {}
+        for order_id, history in read_histories(store, list(set(order_ids.values()))).items():
+            views[order_id] = view_of(order_id, history)
+            in_shop |= returns_refunded_in_shop(order_id, history)
         for recorded in page:
-            yield from _rows_of_return_step(recorded, views[order_ids[recorded.stream]], period)
+            view = views[order_ids[recorded.stream]]
+            refunds = in_shop.get(recorded.position, {})
+            own = [] if isinstance(recorded.event, ShopRefundRecorded) else [recorded.event.number]
+            for number in sorted({*own, *refunds}):
+                yield from _rows_of_return_step(recorded, view, number, refunds.get(number, 0), period)
 
 
 class StockMovementRow(NamedTuple):
@@ -207,6 +218,7 @@ class Report(NamedTuple):
 
 
 REPORTS: Mapping[str, Report] = {
+    "sales": Report("shipments and refunds with tax, country and means of payment", SalesRow._fields, sales_rows),
     "payments": Report("captures, refunds and chargebacks", PaymentRow._fields, payment_rows),
     "shipments": Report("shipped order lines with tracking numbers", ShipmentRow._fields, shipment_rows),
     "returns": Report("returned, refunded and replaced units", ReturnRow._fields, return_rows),
@@ -315,20 +327,23 @@ def _parcel_status(parcel: Fulfillment) -> str:
     return "delivered" if parcel.delivered else parcel.undelivered or "in_transit"
 
 
-def _rows_of_return_step(recorded: RecordedEvent, view: OrderView, period: Period) -> Iterator[ReturnRow]:
+def _rows_of_return_step(
+    recorded: RecordedEvent, view: OrderView, number: int, shop_refund: int, period: Period
+) -> Iterator[ReturnRow]:
     event = recorded.event
     placed = view.placed
-    item, currency = view.returns.require(event.number), placed.total.currency
+    item, currency = view.returns.require(number), placed.total.currency
     lines = placed.lines_by_number()
-    settled = event if isinstance(event, ReturnSettled) else None
-    refund, fee = (settled.refunded.amount, settled.fee) if settled and settled.refunded else (0, 0)
-    for action, group in _units_by_action(event, item).items():
+    settled = event if isinstance(event, ReturnSettled) and not shop_refund else None
+    refund, fee = (settled.refunded.amount, settled.fee) if settled and settled.refunded else (shop_refund, 0)
+    in_shop = {"refunded_in_shop": item.settlement.units} if shop_refund and item.settlement else None
+    for action, group in (in_shop or _units_by_action(event, item)).items():
         for units in as_ordered(placed.bundles, group):
             bundle = lines.get(lines[units.line].bundle)
             yield ReturnRow(
                 date=period.day_of(recorded),
                 order_id=decode_id(view.order_id),
-                return_number=event.number,
+                return_number=number,
                 action=action,
                 line=units.line,
                 line_id=lines[units.line].line_id,

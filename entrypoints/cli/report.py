@@ -1,4 +1,4 @@
-"""`orderwright report`: export payments, shipments or stock movements for a range of days."""
+"""`orderwright report`: export sales, payments, shipments, returns or stock movements for a range of days."""
 
 from datetime import UTC, datetime
 from typing import Annotated, Literal
@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.exit_codes import usage_errors
 def report(
     cli: Cli,
     name: Annotated[
-        Literal["payments", "shipments", "returns", "stock"],
+        Literal["sales", "payments", "shipments", "returns", "stock"],
         typer.Argument(metavar="REPORT", help="the report to print"),
     ],
     *,
@@ -34,10 +34,14 @@ def report(
     ] = "table",
     as_json: Annotated[bool, typer.Option("--json", help="shorthand for --output json")] = False,
 ) -> None:
-    """Export payments, shipments, returns or stock for a range of days.
+    """Export sales, payments, shipments, returns or stock for a range of days.
 
     The range includes its first and last day, in the configured time zone. Amounts are decimals, such as 12.50,
     and are strings in JSON.
+
+    Sales: each shipment and refund has a row, in which `goods` + `shipping` + `fees` - `discount` + `tax` + `other` =
+    `total`. `tax` is what the shop stated, and is empty if unknown. The refund of goods that never shipped is a
+    `prepayment_refund` with a `total` of 0.
 
     Payments: `source` is `orderwright`, `checkout` (captured before the order arrived) or `provider` (such as a refund
     in the Stripe Dashboard). A refund counts once the provider accepts it. If it fails later, a `refund_failed` row
@@ -51,7 +55,8 @@ def report(
     can then be `rejected` or `cancelled`. Received units are `restocked` or `written_off`. Settled units are
     `refunded`, `replaced`, `not_compensated`, or `already_refunded` if an earlier refund covered them. The first row of
     a settlement holds the whole `refund` and `fee`. `refund` is the approved amount, including any part owed to a gift
-    card; the payments report shows what the provider paid.
+    card; the payments report shows what the provider paid. Units that were settled without a refund are
+    `refunded_in_shop` if a connected shop refunded them. If it does so later, that row follows `not_compensated`.
 
     Stock: the columns count units on hand. `received` includes restocked returns. `transferred` is the net
     number of units that came from other warehouses, and `in_transit` those still on their way to this one.

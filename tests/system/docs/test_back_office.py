@@ -80,6 +80,11 @@ def test_a_return_is_refunded_and_appears_in_the_reports(shop):
     shop.run(export)
     rows = csv.DictReader(Path("payments.csv").read_text(encoding="utf-8-sig").splitlines())
     assert [(row["order_id"], row["net"]) for row in rows] == [("A-1001", "35.00"), ("A-1001", "-20.00")]
+    [closing] = DASHBOARD.shell_blocks_under("Close a month")
+    shop.run(closing.replace("2026-11-01", first).replace("2026-11-30", last))
+    rows = csv.DictReader(Path("sales.csv").read_text(encoding="utf-8-sig").splitlines())
+    sales = [(row["type"], row["total"], row["tax"], row["refunded"]) for row in rows]
+    assert sales == [("shipment", "35.00", "", "0.00"), ("refund", "-20.00", "", "20.00")]
     order, stock = past.replace("2026-11-23T14:30", f"{before:%Y-%m-%dT%H:%M:%S.%f}").splitlines()
     assert ("A-1001: This is the order as it was" in shop.run(order), "REFUNDS" in shop.run(order)) == (True, False)
     events = shop.run(f"{order} --all")

@@ -69,7 +69,7 @@ def test_closing_stock_reconciles_and_shipments_equal_the_stock_shipped():
     assert shipped == {(row.warehouse, row.sku): row.shipped for row in levels if row.shipped} != {}
 
 
-@pytest.mark.parametrize("name", ["payments", "shipments"])
+@pytest.mark.parametrize("name", ["sales", "payments", "shipments"])
 def test_each_row_belongs_to_exactly_one_day(name):
     store = hourly_store(generate_history(2, 100).finish().appended)
     days = [START.date() + timedelta(days=number) for number in range(-1, store.head() // 24 + 1)]

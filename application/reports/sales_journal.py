@@ -1,0 +1,241 @@
+"""Turn an order's history into sales entries: one for each shipment, and one whenever money goes back.
+
+The journal replays the events and records by how much each one changes the order's totals. An entry depends only on
+earlier events, so it never changes. The money comes from `balance`, and the entries so far always add up to:
+
+    the shipped goods, with shipping and fees
+    - the paid refunds that name shipped goods or their shipping
+    - other returned money, as far as it exceeds the prepayment
+    - write-offs
+
+The "prepayment" is all money that paid for no shipped goods. It never was a sale, so its refund reduces none. If the
+goods ship after such a refund, an `adjustment` entry reduces their sale. Amounts are in minor units.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.reports.sales_amounts import Amounts, Prices
+from orderwright.domain import payment as payments
+from orderwright.domain.fulfillment import HandedOver, ShipmentAccepted
+from orderwright.domain.order import PaidElsewhere
+from orderwright.domain.process import MoneyOwedSettled, OrderView, extend
+from orderwright.domain.process.core.shop_connection import ShopOrderRead, ShopRefundRecorded
+from orderwright.domain.process.payments.balance import Balance, balance
+from orderwright.domain.process.payments.capture_amounts import gross_value
+from orderwright.domain.returns import ReturnCredited
+from orderwright.domain.streams import fulfillment_number
+from orderwright.domain.values import Units, by_line
+
+_SHIPMENTS = (HandedOver, ShipmentAccepted)
+_SHOP_EVENTS = (ShopRefundRecorded, MoneyOwedSettled, ShopOrderRead)
+SALES_EVENTS = (
+    *_SHIPMENTS,
+    *_SHOP_EVENTS,
+    PaidElsewhere,
+    ReturnCredited,
+    payments.ParcelSettled,
+    payments.CapturedExternally,
+    payments.RefundPending,
+    payments.Refunded,
+    payments.RefundRefused,
+    payments.RefundBounced,
+    payments.RefundSettled,
+    payments.RefundedExternally,
+    payments.ExternalRefundFailed,
+    payments.Disputed,
+    payments.DisputeDecided,
+)
+"""The events that can cause an entry."""
+
+
+class Entry(NamedTuple):
+    """A change of the order's sales by `amounts`, with the change of the money that went back to the customer."""
+
+    type: str
+    amounts: Amounts
+    parcel: int = 0
+    paid_elsewhere: int = 0
+    refunded: int = 0
+    repaid: int = 0
+    charged_back: int = 0
+
+
+def entries(order_id: str, history: Iterable[RecordedEvent]) -> Iterator[tuple[RecordedEvent, OrderView, Entry]]:
+    """Yield the order's entries, oldest first, each with its event and the order as it was then."""
+    events = sorted(history, key=lambda recorded: recorded.position)
+    # The connector records one refund with several events. The balance is right only after the last of them.
+    last_of_command = {row.meta.command_id: row for row in events if isinstance(row.event, _SHOP_EVENTS)}
+    view = OrderView(order_id=order_id)
+    journal = _Journal()
+    for recorded in events:
+        event = recorded.event
+        view = extend(view, recorded.stream, [event])
+        if isinstance(event, _SHOP_EVENTS):
+            journal.note(view, event)
+            if last_of_command[recorded.meta.command_id] is not recorded:
+                continue
+        if isinstance(event, SALES_EVENTS):
+            for entry in journal.advance(view, recorded):
+                yield recorded, view, entry
+
+
+class _Refund(NamedTuple):
+    """An approved refund, and the part of it that the customer has got."""
+
+    units: Sequence[Units]
+    shipping: int
+    approved: int
+    paid: int
+
+
+class _Journal:
+    """The totals of one order's entries so far."""
+
+    def __init__(self) -> None:
+        self._sold = Amounts()
+        self._reduced = Amounts()
+        self._has_sold_shipping = False
+        self._paid_elsewhere = 0
+        self._refunded = 0
+        self._repaid = 0
+        self._lost = 0
+        self._written_off = 0
+        self._repaid_refunds = 0  # the repayments for approved refunds, as opposed to cancellations
+        self._shop_tax: int | None = 0  # the tax of all refunds in the connected shop
+        self._new_shop_refund = Amounts()  # the refund with stated tax that the next entry covers
+        self._shop_refunds = Amounts()  # such refunds that reduced the sales
+
+    def note(self, view: OrderView, event: object) -> None:
+        """Remember what a repayment was for, which the order's state does not show."""
+        if isinstance(event, MoneyOwedSettled) and event.debt == "outside":
+            approved = sum([refund.amount.amount for refund in view.process.outside_refunds])
+            self._repaid_refunds = min(approved, self._repaid_refunds + event.amount.amount)
+        elif isinstance(event, ShopRefundRecorded):
+            amount = event.amount.amount
+            if event.total_tax is not None and self._shop_tax is not None:
+                tax = event.total_tax - self._shop_tax
+                if 0 <= tax <= amount:
+                    unknown = max(0, amount - event.itemized)
+                    self._new_shop_refund = Amounts(total=amount, tax=tax, other=amount - tax, tax_unknown=unknown)
+            self._shop_tax = event.total_tax
+
+    def advance(self, view: OrderView, recorded: RecordedEvent) -> Iterator[Entry]:
+        """Yield the entries that bring the totals up to `view`."""
+        money = balance(view)
+        if isinstance(recorded.event, _SHIPMENTS):
+            yield self._shipment(view, money, fulfillment_number(recorded.stream))
+        if written_off := money.written_off - self._written_off:
+            self._written_off = money.written_off
+            yield Entry("write_off", Amounts.unitemized(-written_off))
+        reduced = self._reductions(view, money)
+        # A customer can pay in another way for shipped goods that the gateway was to collect.
+        uncollected = self._sold.total - self._paid_elsewhere - money.received - money.written_off
+        entry = Entry(
+            "",
+            self._reduced - reduced,
+            paid_elsewhere=self._use_payment_elsewhere(view, money, uncollected),
+            refunded=money.refunded - self._refunded,
+            repaid=money.repaid - self._repaid,
+            charged_back=money.lost - self._lost,
+        )
+        self._reduced = reduced
+        self._refunded = money.refunded
+        self._repaid = money.repaid
+        self._lost = money.lost
+        self._new_shop_refund = Amounts()
+        if entry != Entry("", Amounts()):
+            yield entry._replace(type=_type_of(entry))
+
+    def _shipment(self, view: OrderView, money: Balance, parcel: int) -> Entry:
+        prices = Prices(view)
+        units = by_line(units for each in view.fulfillments.values() if each.handed_over for units in each.units)
+        sold = prices.of_units(units)
+        is_charged = gross_value(view.placed, units) > sold.total
+        self._has_sold_shipping |= is_charged or bool(view.fulfillments[parcel].warehouse())
+        if self._has_sold_shipping:
+            sold += prices.shipping + prices.fees
+        amounts = sold - self._sold
+        self._sold = sold
+        kind = "replacement" if view.returns.link else "shipment"
+        return Entry(kind, amounts, parcel, self._use_payment_elsewhere(view, money, amounts.total))
+
+    def _use_payment_elsewhere(self, view: OrderView, money: Balance, limit: int) -> int:
+        """Return the part of `limit` that the gateway does not collect. That includes cash on delivery."""
+        available = max(money.paid_elsewhere, view.placed.settled_elsewhere()) - self._paid_elsewhere
+        used = max(0, min(available, limit))
+        self._paid_elsewhere += used
+        return used
+
+    def _reductions(self, view: OrderView, money: Balance) -> Amounts:
+        """Return by how much all returned money reduces the sales."""
+        sold = self._sold
+        if not (sold.total and (money.returned or view.returns.credits)):
+            return Amounts()
+        itemized = self._itemized(view, money)
+        due_for_shipped = max(0, money.due - (money.goods - sold.total))
+        prepayment = max(0, money.paid + money.written_off + due_for_shipped - sold.total)
+        rest = max(0, money.returned - itemized.total - prepayment)
+        if itemized.total + rest >= sold.total:  # a full refund covers everything, although it may name nothing
+            return sold
+        if itemized.total + rest - self._reduced.total == self._new_shop_refund.total and rest:
+            self._shop_refunds += self._new_shop_refund
+        # Once a return has deducted a refund in the shop, `itemized` has the tax of that refund.
+        deducted = sum([credit.deducted for credit in view.returns.credits])
+        with_tax = max(0, min(rest, self._shop_refunds.total - deducted))
+        in_shop = self._shop_refunds.fraction(with_tax, self._shop_refunds.total)
+        return itemized + replace(in_shop, other=with_tax - in_shop.tax) + Amounts.unitemized(rest - with_tax)
+
+    def _itemized(self, view: OrderView, money: Balance) -> Amounts:
+        """Return the paid part of the refunds that name what they cover. A fee or deduction counts as `other`."""
+        prices = Prices(view)
+        total = Amounts()
+        earlier = Counter[int]()
+        for refund in _approved_refunds(view, min(self._repaid_refunds, money.repaid)):
+            units = earlier + by_line(refund.units)
+            goods = prices.of_units(units) - prices.of_units(earlier)
+            earlier = units
+            if not (refund.units or (refund.shipping and self._has_sold_shipping)):
+                continue
+            covered = goods + prices.shipping if refund.shipping else goods
+            whole = covered + Amounts.unitemized(refund.approved - covered.total)
+            total += whole.fraction(refund.paid, refund.approved)
+        return total
+
+
+def _approved_refunds(view: OrderView, repaid: int) -> list[_Refund]:
+    """Return the refunds by time of approval, each with its parts at the gateway and outside it.
+
+    `repaid` pays the outside parts, oldest first. An automatic refund is left out, because its goods never shipped.
+    """
+    found = []
+    outside = {}
+    for part in view.process.outside_refunds:
+        paid = min(repaid, part.amount.amount)
+        repaid -= paid
+        if part.refund:
+            outside[part.refund] = (part.amount.amount, paid)
+        else:
+            found.append((part.at, _Refund(part.units, part.shipping, part.amount.amount, paid)))
+    for number, refund in view.payment.refunds.items():
+        approved, paid = outside.get(number, (0, 0))
+        approved += refund.amount()
+        paid += refund.amount() - sum([share.amount.amount for share in refund.shares.values() if share.is_unsent()])
+        if approved and refund.approved_at and not refund.automatic:
+            found.append((refund.approved_at, _Refund(refund.units, refund.shipping, approved, paid)))
+    fully_deducted = [credit for credit in view.returns.credits if not credit.amount.amount]
+    found += [(credit.at, _Refund(credit.units, credit.shipping, 0, 0)) for credit in fully_deducted]
+    return [refund for _, refund in sorted(found, key=lambda item: item[0])]
+
+
+def _type_of(entry: Entry) -> str:
+    refund = entry.refunded + entry.repaid
+    if entry.charged_back:
+        return "chargeback" if entry.charged_back > 0 else "chargeback_reversed"
+    if refund > 0:
+        return "refund" if entry.amounts.total else "prepayment_refund"
+    return "refund_failed" if refund else "adjustment"

@@ -1,0 +1,15 @@
+"""Read chosen columns of the sales report."""
+
+from datetime import UTC, date
+from decimal import Decimal
+
+from orderwright.application.reports.period import Period
+from orderwright.application.reports.sales import sales_rows
+
+ALL_DAYS = Period(date(2000, 1, 1), date(2100, 1, 1), UTC)
+
+
+def sales(store, columns):
+    """Return the space-separated columns of every row, with amounts in cents."""
+    rows = [[getattr(row, name) for name in columns.split()] for row in sales_rows(store, ALL_DAYS)]
+    return [tuple(int(value * 100) if isinstance(value, Decimal) else value for value in row) for row in rows]
