@@ -21,7 +21,7 @@ from orderwright.domain.order.holds import NAME_FORMAT, generated_name, holds_to
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import CommentAdded, OrderView, process_stream
 from orderwright.domain.process.core.context import Changes, on_order
-from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.shipping.goods_checks import missed_by_counts, packing_notice, removal_times
 from orderwright.domain.values import Address, by_line
 
@@ -90,7 +90,7 @@ class CancelOrder(OrderCommand):
         units = self._requested(view)
         pending = by_line(view.order.cancelling_units)
         # Staff must repay what was paid outside the gateway, such as by gift card, and now pays for no goods.
-        owed = non_gateway_refunds.unused(view, pending + units) - non_gateway_refunds.unused(view, pending)
+        owed = outside_account(view, pending + units).unused - outside_account(view, pending).unused
         if view.process.shop.is_unpaid():  # the connected shop shows no payment
             owed = 0
         is_final = pending + units == by_line(open_units(view.order, view.handed_over()))

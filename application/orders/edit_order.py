@@ -9,7 +9,7 @@ from msgspec import structs
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, with_skus
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
-from orderwright.application.payments.money_effects import money_or_none
+from orderwright.application.payments.money_effects import money_or_none, refund_condition
 from orderwright.application.payments.payment_tokens import stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_label, parse_text
@@ -28,8 +28,7 @@ from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import goods as edit_goods
 from orderwright.domain.process.edits import rules as edit_rules
-from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.balance import to_refund, to_release
+from orderwright.domain.process.payments.balance import outside_account, to_refund, to_release
 from orderwright.domain.process.payments.capture_amounts import value_remaining
 from orderwright.domain.process.payments.timing import release_date
 from orderwright.domain.process.shipping.goods_checks import packing_notice
@@ -126,7 +125,7 @@ class EditOrder(OrderCommand):
         value_after = value_remaining(edited).amount
         already_due = to_refund(view, value_before) if view.order.cancelled or view.order.edits else 0
         refunded = money_or_none(view, to_refund(view, value_after) - already_due)
-        owed = non_gateway_refunds.unused(edited) - non_gateway_refunds.unused(view)  # paid elsewhere; staff repay it
+        owed = outside_account(edited).unused - outside_account(view).unused  # paid elsewhere; staff repay it
         return Effect(
             units=with_skus(view, by_line(edit.units)),
             added=tuple(
@@ -144,7 +143,7 @@ class EditOrder(OrderCommand):
             settled=money_or_none(view, edit.due if edit.paid_by else 0),
             released=money_or_none(view, to_release(view, value_after) - to_release(view, value_before)),
             refunded=refunded,
-            refund_condition="after the rest has shipped" if refunded else "",
+            refund_condition=refund_condition(view) if refunded else "",
             owed=None if view.process.shop.is_unpaid() else money_or_none(view, owed),
             out_of_stock=tuple(structs.replace(item, sku=decode_id(item.sku)) for item in edit.out_of_stock),
             changed_parcels=edit_goods.parcels_to_repack(view, edit),

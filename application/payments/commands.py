@@ -23,8 +23,9 @@ from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
 from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_parcels
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments.balance import refundable_for_shipped
 from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
 from orderwright.domain.values import Money, by_line
@@ -42,7 +43,9 @@ class Collection(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class RefundOrder(OrderCommand):
-    """Refund `lines`, `shipping`, or an `amount` in minor units. Omit all three to refund the remaining paid amount.
+    """Refund `lines`, `shipping`, or an `amount` in minor units. Omit all three to refund all shipped goods.
+
+    The `shipping` or an `amount` of a prepaid order can be refunded before it ships. To refund unshipped goods, cancel them.
 
     Orderwright cannot refund money that was paid by gift card or through a marketplace. It adds that part to the
     needs-attention list for an operator to refund. An explicit `amount` is always refunded through the payment gateway.
@@ -115,8 +118,15 @@ class RefundOrder(OrderCommand):
         if self.lines or self.shipping:
             return self.amount is None
         already_paid = lost_refunds.paid_before_restore(earlier.before, self._digest(context))
-        requested = self.amount - already_paid if self.amount else refund_limit(earlier.before)
+        requested = self.amount - already_paid if self.amount else refundable_for_shipped(earlier.before)
         return requested == sum(share.amount.amount for part in gateway for share in part.shares)
+
+    def notice(self, after: OrderView) -> str:
+        if any(awaits_decision(after, job) for job in refunds.unsent_refund_jobs(after)):
+            return "A refund may repeat the one for the cancelled goods, so it waits in the needs-attention list."
+        if orders.HoldReason.PAYMENT_REVIEW in after.order.holds and refunds.is_refunded_in_full(after):
+            return "The order is on hold, because its whole payment is refunded. Cancel or release it."
+        return ""
 
     def _digest(self, context: CommandContext) -> str:
         lines = sorted(dict(self.lines or ()).items())

@@ -7,14 +7,25 @@ for an order whose goods are worth a given value. `funding` splits the next good
 from collections import Counter
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from orderwright.application.commands.command import Transition
 from orderwright.application.commands.result import Effect
 from orderwright.domain.fulfillment import HandedOver
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.payments.balance import balance, funding, refunds_due, to_charge, to_refund, to_release
+from orderwright.domain.process.payments.balance import (
+    awaits_recovery,
+    balance,
+    foreign_money,
+    funding,
+    to_charge,
+    to_refund,
+    to_release,
+)
 from orderwright.domain.process.payments.capture_amounts import value_cancelled, value_handed_over, value_remaining
 from orderwright.domain.process.payments.timing import capture_awaits_last_parcel
+from orderwright.domain.process.shipping.surplus import units_without_skus
 from orderwright.domain.values import Money, Units
 
 
@@ -41,26 +52,40 @@ def of_cancellation(view: OrderView, units: Counter[int], *, is_final: bool) -> 
     before = value_remaining(view)
     value_after = before.amount - value_cancelled(view, units).amount
     released = to_release(view, value_after)
-    refunded = to_refund(view, value_after)
+    refunded = to_refund(_as_cancelled(view, units), value_after)
     if view.order.cancelled or view.order.cancelling_units:  # completed or pending cancellations
         released -= to_release(view, before.amount)
         refunded -= to_refund(view, before.amount)
     refund = money_or_none(view, refunded)
     if is_final:  # the order then also returns its unused checkout payments, and money in another currency
         released += sum(item.amount.amount for item in view.payment.unused if item.amount.currency == before.currency)
-        refund = refund or next((due for due in refunds_due(view) if due.currency != before.currency), None)
-    condition = "" if is_final else "after the rest has shipped"
-    if view.payment.has_open_dispute():
-        condition = "if the dispute is won"
+        refund = refund or next(foreign_money(view), None)
     still_to_charge = to_charge(view, value_after)
     captures_deferred_amount = is_final and capture_awaits_last_parcel(view)  # no last parcel will come now
     return Effect(
         refunded=refund,
-        refund_condition=condition if refund else "",
+        refund_condition=refund_condition(view, is_final=is_final) if refund else "",
         released=money_or_none(view, released),
         reduced=money_or_none(view, to_charge(view, before.amount) - still_to_charge - released),
         captured=money_or_none(view, still_to_charge) if captures_deferred_amount else None,
     )
+
+
+def _as_cancelled(view: OrderView, units: Counter[int]) -> OrderView:
+    """Return a view for calculating amounts, in which these units and those of a pending cancellation are cancelled."""
+    cancelled = (*view.order.cancelled, *view.order.cancelling_units, *units_without_skus(units))
+    return replace(view, order=replace(view.order, cancelled=cancelled))
+
+
+def refund_condition(view: OrderView, *, is_final: bool = False) -> str:
+    """Return what delays the refund for cancelled or removed goods, or an empty string."""
+    if view.payment.has_open_dispute():
+        return "if the dispute is won"
+    if is_final:
+        return ""
+    if awaits_recovery(view):
+        return "after the order is released"
+    return "unless the pending edit uses it" if view.order.editing else ""
 
 
 def of_release(change: Transition) -> Effect:

@@ -28,6 +28,7 @@ from orderwright.domain.process import OrderView, RecoveryChecked, react
 from orderwright.domain.process.core.context import Changes
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse
+from orderwright.domain.process.payments.balance import gateway_account
 from orderwright.domain.process.recovery import check as recovery
 from orderwright.domain.streams import order_of_key
 from orderwright.domain.values import format_money
@@ -170,7 +171,7 @@ class OrderRecovery:
             yield call
 
     def _may_have_changed(self, view: OrderView, restore: Restore) -> bool:
-        may_have_refund = not restore.payments_listed and view.payment.most_refundable() > 0
+        may_have_refund = not restore.payments_listed and gateway_account(view).held > 0
         return not view.order.closed or may_have_refund or bool(react(view, self.handler.policy))
 
     def _find(self, request: FindLostCalls) -> LostCalls | str:

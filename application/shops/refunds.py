@@ -20,7 +20,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import MoneyOwedSettled, OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, ShopLine, ShopRefundRecorded
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import non_gateway_refunds
+from orderwright.domain.process.payments.balance import outside_account
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.returns.replacement import hold_replacements
 from orderwright.domain.process.shops.changes import can_still_ship
@@ -266,4 +266,4 @@ def _debt(view: OrderView) -> int:
     pending = order.cancelling_units
     if order.cancelling and order.is_ending():
         pending = open_units(order, view.handed_over())
-    return non_gateway_refunds.unused(view, by_line(pending)) + non_gateway_refunds.refunded(view)
+    return outside_account(view, by_line(pending)).debt

@@ -323,6 +323,7 @@ class RecordDispute(PaymentCommand, frozen=True, kw_only=True):
     reason: str
     lost: bool | None = None
     refund: str = ""  # the ID of the refund with which the provider paid the dispute, if any
+    payment: str = ""  # the ID of the disputed payment
 
     def decide(self, payment: Payment) -> Events:
         """Record what has changed. No result is final, because an appeal can reopen or reverse it."""
@@ -333,7 +334,9 @@ class RecordDispute(PaymentCommand, frozen=True, kw_only=True):
         is_reopened = recorded_result is not None and self.lost is None
         if known is None or is_reopened:
             changes.append(
-                events.Disputed(reference=self.reference, amount=self.amount, reason=self.reason, at=self.at)
+                events.Disputed(
+                    reference=self.reference, amount=self.amount, reason=self.reason, payment=self.payment, at=self.at
+                )
             )
         has_new_refund = self.refund and not recorded_refund
         if self.lost is not None and (self.lost != recorded_result or has_new_refund):

@@ -243,10 +243,13 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
 
     Captured amounts are recorded per parcel, so `shares` lists the amount to refund for each parcel. `units` and
     `shipping` (in minor units) optionally record what the refund covers. The gateway keeps `request_digest`, which
-    identifies the caller's request after a restore.
+    identifies the caller's request after a restore. The part of a prepayment that no parcel has used has parcel number 0.
+
+    `excess` is the part, in minor units, that returns money which paid for no goods; the rest lowers the price. Older
+    events lack it. `may_repeat` is the part that an earlier refund may have paid. Such a refund waits for an operator.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
     LEDGER = None
 
     number: int
@@ -258,6 +261,8 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     units: tuple[Units, ...] = ()
     shipping: int = 0
     request_digest: str = ""
+    excess: int | None = None
+    may_repeat: int = 0
 
     def total(self) -> Money:
         """Return the sum of the shares."""
@@ -366,19 +371,21 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
         return f"refund of {format_money(self.amount)} {outcome}"
 
 
-class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
+class Disputed(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The customer disputed the payment with their bank (a chargeback).
 
     `reference` is the gateway's dispute ID and `reason` is the bank's reason code. The event is repeated if an appeal
-    reopens a decided dispute.
+    reopens a decided dispute. `payment` is the provider's ID of the disputed payment; older events lack it.
     """
 
+    SCHEMA = 2
     LEDGER = None
 
     reference: str
     amount: Money
     reason: str
     at: datetime
+    payment: str = ""
 
     def summary(self) -> str:
         return f"{format_money(self.amount)} disputed ({self.reason}), {self.reference}"

@@ -31,6 +31,7 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
             amount=dispute.amount,
             reason=dispute.reason,
             lost=dispute.lost,
+            payment=state.reference,
             refund=dispute.refund if dispute.refund in known_refunds else "",  # else the dispute counts instead
             at=now,
         )

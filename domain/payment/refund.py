@@ -4,17 +4,19 @@ Each parcel has its own capture, so a refund is split into "shares", one for eac
 approved refunds never exceed the captured amount, so repeated or concurrent requests cannot refund money twice.
 """
 
+from collections import Counter
+
 from msgspec.structs import asdict, replace
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.payment import commands, events
+from orderwright.domain.payment import commands, events, failed_refunds
 from orderwright.domain.payment.state import Payment, Share
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units, format_money
 
 
 class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
-    """Approve a refund of captured money. `units` and `shipping` (in minor units) only record what it covers."""
+    """Approve a refund of captured money. `RefundPromised` describes the fields that record what it covers."""
 
     amount: Money
     reason: events.RefundReason
@@ -23,20 +25,21 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
     units: tuple[Units, ...] = ()
     shipping: int = 0
     request_digest: str = events.NO_KEY  # the gateway keeps it, so that the request can be recognized after a restore
+    excess: int = 0
+    may_repeat: int = 0
 
     def decide(self, payment: Payment) -> commands.Events:
-        """Split the refund over the captures, newest first, because those stay refundable the longest."""
         remaining = self.amount.amount
         currency = self.amount.currency
-        if remaining <= 0:
-            raise CommandRefused(
-                "there is nothing to refund: the refund amount must be greater than zero", field="amount"
-            )
         if payment.has_open_dispute():
             raise CommandRefused(
                 "the payment is disputed, so a refund could pay the customer twice; wait until the dispute is decided"
             )
-        limit = payment.most_refundable(currency)
+        if remaining <= 0:
+            raise CommandRefused(
+                "there is nothing to refund: the refund amount must be greater than zero", field="amount"
+            )
+        limit = most_refundable(payment, currency)
         if remaining > limit:
             raise CommandRefused(
                 f"cannot refund {format_money(self.amount)}: only "
@@ -46,7 +49,7 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
                 field="amount",
             )
         shares = []
-        for parcel, refundable in reversed(payment.refundable_by_capture(currency).items()):
+        for parcel, refundable in self._sources(payment):
             if remaining and refundable:
                 share = Money(amount=min(refundable, remaining), currency=currency)
                 shares.append(events.ParcelShare(fulfillment_id=parcel, amount=share))
@@ -61,8 +64,22 @@ class PromiseRefund(commands.PaymentCommand, frozen=True, kw_only=True):
             units=self.units,
             shipping=self.shipping,
             request_digest=self.request_digest,
+            excess=self.excess,
+            may_repeat=self.may_repeat,
         )
         return [approved]
+
+    def _sources(self, payment: Payment) -> list[tuple[str, int]]:
+        """Return the captures and what each can refund, newest first, because those stay refundable the longest.
+
+        An excess comes from money that no parcel has used. A provider rejects refunds of a payment with a lost dispute.
+        """
+        disputed = {dispute.payment for dispute in payment.disputes.values() if dispute.lost}
+        unused = {payment.prepayment_id, *payment.external_captures}
+        sources = list(reversed(_refundable_by_capture(payment, self.amount.currency).items()))
+        if self.excess:
+            sources.sort(key=lambda source: source[0] not in unused)
+        return sorted(sources, key=lambda source: payment.receipts[source[0]].authorization in disputed)
 
 
 class StartRefund(commands.PaymentCommand, frozen=True, kw_only=True):
@@ -184,3 +201,45 @@ class SettleRefund(commands.PaymentCommand, frozen=True, kw_only=True):
 def refund_key(parcel: str, share: Share) -> str:
     """Return the idempotency key of the share's latest attempt."""
     return f"{parcel}:refund:{share.ordinal}:{share.tries}"
+
+
+def most_refundable(payment: Payment, currency: str) -> int:
+    """Return the minor units that the provider can still refund. The order's balance may allow less."""
+    return max(0, sum(_refundable_by_capture(payment, currency).values()) - payment.taken_back(currency))
+
+
+def _refundable_by_capture(payment: Payment, currency: str) -> dict[str, int]:
+    """Return what each capture can still refund.
+
+    A refund that belongs only to an authorization uses up a prepayment's remainder first, then its own capture if that
+    is known, and then the other captures in order.
+    """
+    sources = [capture for capture, money in payment.refund_sources().items() if money.currency == currency]
+    refundable = {capture: max(0, payment.refundable(capture)) for capture in sources}
+    to_deduct = _refunded_by_authorization(payment, currency)
+    # Each entry is a capture and the most to deduct from it in that step.
+    limits = [(payment.prepayment_id, payment.prepaid_remainder())]
+    limits += [(item.capture, item.amount.amount) for item in payment.external_refunds.values() if not item.failed]
+    limits += refundable.items()
+    for capture, limit in limits:
+        if capture in refundable:
+            reference = payment.receipts[capture].authorization
+            deducted = min(limit, refundable[capture], to_deduct[reference])
+            to_deduct[reference] -= deducted
+            refundable[capture] -= deducted
+    return refundable
+
+
+def _refunded_by_authorization(payment: Payment, currency: str) -> Counter[str]:
+    """Return the refunds that no capture accounts for: external ones, and those of a prepayment that parcels then used."""
+    totals = Counter({reference: payment.refunded_externally_on(reference) for reference in payment.references()})
+    covered = failed_refunds.covered(payment, currency)
+    for number, capture, share in payment.shares():
+        if share.state in failed_refunds.FAILED_OR_SETTLED:  # its capture accounts for the refund that covered it
+            part = min(covered[number], share.amount.amount)
+            covered[number] -= part
+            totals[payment.receipts[capture].authorization] -= part
+    totals = +totals
+    if prepayment := payment.receipts.get(payment.prepayment_id):
+        totals[prepayment.authorization] += max(0, -payment.refundable(payment.prepayment_id))
+    return totals

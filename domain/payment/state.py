@@ -1,15 +1,14 @@
 """The state of an order's payment, rebuilt from its events. Amounts of type `int` are in minor units.
 
 An "external" capture or refund was made directly at the payment provider. A "share" is the part of one of Orderwright's
-own refunds that is paid from one capture. If a share fails, an external refund or a lost dispute can "replace" it: the
-customer then has that money, and must not get it again. A "prepayment" was captured by the shop's checkout. It is
-recorded as an authorization, from which the parcels are then captured without a gateway call.
+own refunds that is paid from one capture. A "prepayment" was captured by the shop's checkout. It is recorded as an
+authorization, from which the parcels are then captured without a gateway call. What no parcel has used belongs to parcel
+0. This module only records facts: `process/payments/balance.py` calculates what they mean for the order.
 """
 
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
-from typing import Literal, assert_never
+from typing import Literal, NamedTuple, assert_never
 
 from msgspec import Struct, field
 from msgspec.structs import replace
@@ -17,14 +16,13 @@ from msgspec.structs import replace
 from orderwright.domain.errors import Incident
 from orderwright.domain.payment import events, surcharge
 from orderwright.domain.payment.surcharge import Surcharge
-from orderwright.domain.streams import order_of_key
+from orderwright.domain.streams import fulfillment_id, order_of_key
 from orderwright.domain.values import Money, Units, format_money
 
 AMOUNT_MISMATCH = "amount_mismatch"
 """Decline code: the amount that the checkout captured differs from the amount that the order needs."""
 APPROVED = "approved"
 """The outcome of a fraud review that clears the payment."""
-_ShareKey = tuple[int, str]  # the refund number and the fulfillment ID
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
@@ -99,12 +97,15 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
         return self.state in {"pending", "refunded"}
 
 
-class Refund(Struct, frozen=True, kw_only=True):
-    """An approved refund, with `shares` by fulfillment ID. `units` and `shipping` record what it covers.
+class ShareSettlement(NamedTuple):
+    """The payment before and after an operator recorded a share as paid `elsewhere`: what they could see of it."""
 
-    When an operator settled it, external refunds in its place had paid `paid_externally` and had failed to pay
-    `failed_externally`, in minor units. `paid_by_disputes` is the part of `paid_externally` that lost disputes paid.
-    """
+    before: "Payment"
+    after: "Payment"
+
+
+class Refund(Struct, frozen=True, kw_only=True):
+    """An approved refund, with `shares` by fulfillment ID. `RefundPromised` describes what it covers."""
 
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
@@ -113,9 +114,10 @@ class Refund(Struct, frozen=True, kw_only=True):
     approved_at: datetime | None = None
     precedes_captures: bool = False  # it was approved before the first capture for a parcel
     request_digest: str = ""  # identifies the caller's request after a restore
-    paid_externally: int = 0
-    failed_externally: int = 0
-    paid_by_disputes: int = 0
+    reason: events.RefundReason = events.RefundReason.OTHER
+    excess: int | None = None
+    may_repeat: int = 0
+    settlements: tuple[ShareSettlement, ...] = ()
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -130,6 +132,29 @@ class Refund(Struct, frozen=True, kw_only=True):
         """Return the amount in minor units, excluding withdrawn shares."""
         return sum([share.amount.amount for share in self.shares.values() if share.state != "withdrawn"])
 
+    def amount_in(self, *states: str) -> int:
+        """Return the total of the shares in these states."""
+        return sum([share.amount.amount for share in self.shares.values() if share.state in states])
+
+    def currency(self) -> str:
+        return next(iter(self.shares.values())).amount.currency
+
+    def is_itemized(self) -> bool:
+        return bool(self.units or self.shipping)
+
+    def is_by_amount(self) -> bool:
+        """Return whether staff approved it without naming goods or the shipping."""
+        return not (self.automatic or self.is_itemized())
+
+    def reduction(self) -> int:
+        """Return the part that lowers the price, as opposed to returning money that paid for no goods."""
+        return 0 if self.automatic else max(0, self.amount() - (self.excess or 0))
+
+    def repeated(self) -> int:
+        """Return the part of `may_repeat` that staff have confirmed, by withdrawing the refund before it was sent."""
+        withdrawn = [share for share in self.shares.values() if share.state == "withdrawn" and not share.tries]
+        return min(self.may_repeat, sum(share.amount.amount for share in withdrawn))
+
 
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
     """A chargeback. `lost` is None while it is undecided. `refund` is the external refund that paid it, if any.
@@ -143,6 +168,7 @@ class Dispute(Struct, frozen=True, kw_only=True, gc=False):
     refund: str = ""
     appeals: int = 0
     unsettled: frozenset[tuple[int, str]] = frozenset()
+    payment: str = ""  # the disputed authorization, if it is known
 
 
 class FraudAlert(Struct, frozen=True, kw_only=True, gc=False):
@@ -169,6 +195,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     of_rejected: bool = False
     unsent: tuple[int, ...] = ()
     capture: str = ""
+    refunds_before: int = 0  # the number of Orderwright's own refunds when its latest status was recorded
 
 
 class Payment(Struct, frozen=True, kw_only=True):
@@ -198,6 +225,7 @@ class Payment(Struct, frozen=True, kw_only=True):
     void_failed: str | None = None  # the gateway's error code
 
     # Captures, by fulfillment ID
+    prepayment_id: str = ""  # that of parcel 0, if the order has a prepayment
     captures: Mapping[str, int] = field(default_factory=dict)  # the number that were requested
     captured: Mapping[str, Money] = field(default_factory=dict)
     receipts: Mapping[str, Receipt] = field(default_factory=dict)  # also those of `external_captures`
@@ -277,67 +305,16 @@ class Payment(Struct, frozen=True, kw_only=True):
         amounts = [refund.amount for refund in self.external_refunds.values() if refund.of_rejected]
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
-    def replaced_refunds(self, currency: str, *, failed: bool = False) -> Counter[int]:
-        """Return, by refund number, how much of its failed shares an external refund or a lost dispute has paid.
-
-        That includes the shares that an operator has recorded as paid `elsewhere`. With `failed`, leave those out, and
-        count instead the external refunds that were to replace a share but failed too.
-        """
-        states = {"refused", "bounced"} if failed else {"refused", "bounced", "elsewhere"}
-        uncovered = {}
-        for number, parcel, share in self.shares():
-            if share.state in states and share.amount.currency == currency:
-                uncovered[number, parcel] = share.amount.amount
-        replaced = Counter[int]()
-        for payout, shares in self._payouts(uncovered, failed=failed):
-            left = payout.amount if payout.currency == currency else 0
-            for number, parcel in shares:  # oldest refund first
-                part = min(left, uncovered[number, parcel])
-                uncovered[number, parcel] -= part
-                replaced[number] += part
-                left -= part
-        return replaced
-
-    def _payouts(self, shares: Collection[_ShareKey], *, failed: bool) -> Iterator[tuple[Money, list[_ShareKey]]]:
-        """Yield the amount of each external refund and lost dispute, with those of the `shares` that it can replace.
-
-        Those are the ones that were open at the time. With `failed`, yield only external refunds that paid nothing.
-        """
-        counted_as_paid = {dispute.refund for dispute in self.disputes_with_failed_refund()}
-        for reference, refund in self.external_refunds.items():
-            paid_nothing = refund.failed and reference not in counted_as_paid
-            if paid_nothing == failed:
-                yield refund.amount, [(number, parcel) for number, parcel in shares if number in refund.unsent]
-        for dispute in self.disputes.values():
-            if not failed and dispute.lost and not dispute.refund:  # one with a refund is counted as that refund
-                yield dispute.amount, sorted(dispute.unsettled.intersection(shares))
-
-    def replaced_by_disputes(self, currency: str) -> Counter[int]:
-        """Return the part of `replaced_refunds` that lost disputes paid."""
-        without_disputes = replace(self, disputes={})
-        return self.replaced_refunds(currency) - without_disputes.replaced_refunds(currency)
-
-    def _replaced_by_authorization(self) -> Counter[str]:
-        """Return the amounts of `replaced_refunds` by the authorization from which each refund was to be paid."""
-        totals = Counter[str]()
-        for currency in {refund.amount.currency for refund in self.external_refunds.values()}:
-            replaced = self.replaced_refunds(currency)
-            for number, parcel, share in self.shares():
-                if share.state in {"refused", "bounced", "elsewhere"}:
-                    part = min(replaced[number], share.amount.amount)
-                    replaced[number] -= part
-                    totals[self.receipts[parcel].authorization] += part
-        return totals
-
-    def _external_refunds_by_authorization(self) -> Counter[str]:
-        totals = Counter[str]()
-        for refund in self.external_refunds.values():
-            if not refund.failed:
-                totals[refund.payment] += refund.amount.amount
-        return totals
-
     def refunded_externally_on(self, reference: str) -> int:
-        return self._external_refunds_by_authorization()[reference]
+        paid = [refund for refund in self.external_refunds.values() if not refund.failed]
+        return sum(refund.amount.amount for refund in paid if refund.payment == reference)
+
+    def failed_external_refunds(self) -> dict[str, ExternalRefund]:
+        """Return the external refunds that paid nothing, by reference. See `disputes_with_failed_refund` for others."""
+        of_disputes = {dispute.refund for dispute in self.disputes.values() if dispute.lost}
+        return {
+            key: refund for key, refund in self.external_refunds.items() if refund.failed and key not in of_disputes
+        }
 
     def prepaid_remainder(self) -> int:
         """Return the amount, in minor units, that the checkout captured and no parcel has used."""
@@ -358,39 +335,20 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return whether the parcel's payment was captured or settled manually."""
         return fulfillment_id in self.captured or fulfillment_id in self.settled
 
+    def refund_sources(self) -> dict[str, Money]:
+        """Return the captures by ID, oldest first. A prepayment's remainder counts as captured for parcel 0."""
+        sources = {**self.captured, **self.external_captures}
+        remainder = self.prepaid_remainder()
+        if remainder and self.authorized and self.receipts[self.prepayment_id].authorization == self.reference:
+            return {self.prepayment_id: replace(self.authorized, amount=remainder), **sources}
+        return sources
+
     def refundable(self, fulfillment_id: str) -> int:
-        """Return the parcel's captured amount less approved refunds, in minor units."""
-        captured = self.captured.get(fulfillment_id) or self.external_captures.get(fulfillment_id)
-        if captured is None:
-            return 0
+        """Return a capture less its approved refunds. For parcel 0, it is negative once parcels have used that money."""
+        captured = self.refund_sources().get(fulfillment_id)
         shares = [refund.shares.get(fulfillment_id) for refund in self.refunds.values()]
         approved = sum([share.amount.amount for share in shares if share and share.state != "withdrawn"])
-        return captured.amount - approved
-
-    def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
-        """Return what each capture can still refund, after the external refunds on its authorization.
-
-        An external refund uses up a prepayment's remainder first, then its own capture if that is known, and then the
-        other captures in order. An empty `currency` selects the captures in all currencies.
-        """
-        prepaid = Counter({self.reference or "": self.prepaid_remainder()})
-        to_deduct = self._external_refunds_by_authorization() - prepaid
-        if to_deduct:
-            to_deduct -= self._replaced_by_authorization()  # `refundable` already deducts the replaced refunds
-        refundable = {}
-        for capture_id, captured in {**self.captured, **self.external_captures}.items():
-            if currency in {"", captured.currency}:
-                refundable[capture_id] = self.refundable(capture_id)
-        paid = [refund for refund in self.external_refunds.values() if not refund.failed]
-        # Each entry is a capture and the most to deduct from it in that step.
-        limits = [(refund.capture, refund.amount.amount) for refund in paid if refund.capture in refundable]
-        limits.extend(refundable.items())
-        for capture_id, limit in limits:
-            reference = self.receipts[capture_id].authorization
-            deducted = min(limit, refundable[capture_id], to_deduct[reference])
-            to_deduct[reference] -= deducted
-            refundable[capture_id] -= deducted
-        return refundable
+        return (captured.amount if captured else 0) - approved
 
     def has_open_dispute(self) -> bool:
         return any(dispute.lost is None for dispute in self.disputes.values())
@@ -408,10 +366,6 @@ class Payment(Struct, frozen=True, kw_only=True):
         """
         failed = {reference for reference, refund in self.external_refunds.items() if refund.failed}
         return [dispute for dispute in self.disputes.values() if dispute.lost and dispute.refund in failed]
-
-    def most_refundable(self, currency: str = "") -> int:
-        """Return the captured amount less approved refunds, external refunds and lost disputes, in minor units."""
-        return max(0, sum(self.refundable_by_capture(currency).values()) - self.taken_back(currency))
 
     def shares(self) -> Iterator[tuple[int, str, Share]]:
         """Yield every refund share with its refund number and fulfillment ID."""
@@ -577,6 +531,10 @@ def _apply_authorization_started(payment: Payment, event: events.AuthorizationSt
 def _apply_authorized(payment: Payment, event: events.Authorized) -> Payment:
     """Apply a new authorization. Any remainder of an earlier one, left by a rejected void, counts as voided."""
     remainder = Money(amount=payment.remainder(), currency=event.amount.currency)
+    if event.taken and not payment.prepayment_id:
+        parcel = fulfillment_id(order_of_key(event.key), 0)
+        receipt = Receipt(capture=event.taken, authorization=event.reference)
+        payment = replace(payment, prepayment_id=parcel, receipts={**payment.receipts, parcel: receipt})
     return replace(
         payment,
         open=None,
@@ -647,6 +605,9 @@ def _apply_refund_promised(payment: Payment, event: events.RefundPromised) -> Pa
         for ordinal, share in enumerate(event.shares, start=first)
     }
     automatic = event.by == "payment" and event.reason is events.RefundReason.NOT_SENT
+    excess = event.excess
+    if excess is None and not payment.captured:  # releases up to 0.4.0 could then refund only an overpayment
+        excess = event.total().amount
     refund = Refund(
         shares=shares,
         units=event.units,
@@ -655,6 +616,9 @@ def _apply_refund_promised(payment: Payment, event: events.RefundPromised) -> Pa
         approved_at=event.at,
         precedes_captures=not payment.captured,
         request_digest=event.request_digest,
+        reason=event.reason,
+        excess=excess,
+        may_repeat=event.may_repeat,
     )
     refunds = {**payment.refunds, event.number: refund}
     return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))
@@ -680,16 +644,8 @@ def _apply_refund_settled(payment: Payment, event: events.RefundSettled) -> Paym
     settled = _with_share(payment, number, event.fulfillment_id, state=event.how)
     if event.how == "withdrawn":
         return settled
-    currency = event.amount.currency
-    # `failed=True` counts only shares that are still owed, so the difference is the part that belongs to this share.
-    failed_before = payment.replaced_refunds(currency, failed=True)[number]
-    failed_after = settled.replaced_refunds(currency, failed=True)[number]
-    refund = replace(
-        settled.refunds[number],
-        paid_externally=settled.replaced_refunds(currency)[number],
-        paid_by_disputes=settled.replaced_by_disputes(currency)[number],
-        failed_externally=settled.refunds[number].failed_externally + failed_before - failed_after,
-    )
+    refund = settled.refunds[number]
+    refund = replace(refund, settlements=(*refund.settlements, ShareSettlement(payment, settled)))
     return replace(settled, refunds={**settled.refunds, number: refund})
 
 
@@ -724,14 +680,19 @@ def _apply_external_refund(payment: Payment, event: events.RefundedExternally | 
     else:
         unsent = tuple(number for number, _, share in payment.shares() if share.is_unsent())
     refund = ExternalRefund(
-        payment=event.payment, amount=event.amount, failed=failed, of_rejected=of_rejected, unsent=unsent
+        payment=event.payment,
+        amount=event.amount,
+        failed=failed,
+        of_rejected=of_rejected,
+        unsent=unsent,
+        refunds_before=len(payment.refunds),
     )
     return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
 
 
 def _apply_disputed(payment: Payment, event: events.Disputed) -> Payment:
     """Open a dispute, or reopen it for an appeal."""
-    dispute = Dispute(amount=event.amount)
+    dispute = Dispute(amount=event.amount, payment=event.payment)
     if earlier := payment.disputes.get(event.reference):
         dispute = replace(dispute, appeals=earlier.appeals + 1, unsettled=earlier.unsettled)
     return replace(payment, disputes={**payment.disputes, event.reference: dispute})

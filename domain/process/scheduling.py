@@ -36,7 +36,6 @@ from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import rules as edits
 from orderwright.domain.process.payments import timing
 from orderwright.domain.process.payments.balance import refunds_due
-from orderwright.domain.process.payments.capture_amounts import has_credit
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
@@ -171,9 +170,9 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         if timing.capture_awaits_last_parcel(view) or capture_awaits_review(view):
             due = payment.last_call(policy.authorization_margin)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
-        else:
-            ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
-            yield _job(view, Step.CAPTURE, number, ordinal)
+            break  # refunds need not wait for the timer
+        ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
+        yield _job(view, Step.CAPTURE, number, ordinal)
         return
     for local_key in unsent_refund_jobs(view):
         if local_key not in view.process.failed:  # a dead-lettered refund does not delay the other operations
@@ -181,22 +180,18 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
             return
     is_all_paid = not (order.cancelling or order.to_plan()) and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
-    if payment.remainder() > 0 and not payment.void_failed:
-        if is_all_paid or (payment.lapsed and not handing_over):  # a departing parcel may still be captured
-            yield _job(view, Step.VOID, ordinal=payment.voids + 1)
-    elif is_all_paid and _has_money_to_return(view):
-        if any(refunds_due(view)):  # approving a refund sends no void, so it gets its own ordinal
-            yield _job(view, Step.VOID, REFUND_APPROVAL, len(payment.refunds) + 1)
-        else:
-            yield _job(view, Step.VOID, ordinal=payment.voids + 1)
+    can_void = payment.remainder() > 0 and not payment.void_failed
+    if can_void and (is_all_paid or (payment.lapsed and not handing_over)):  # a departing parcel may still be captured
+        yield _job(view, Step.VOID, ordinal=payment.voids + 1)
+    elif not order.cancelling and any(refunds_due(view)):  # an approval sends no void, so it gets its own ordinal
+        yield _job(view, Step.VOID, REFUND_APPROVAL, len(payment.refunds) + 1)
+    elif is_all_paid and _has_unused_payment(view):
+        yield _job(view, Step.VOID, ordinal=payment.voids + 1)
 
 
-def _has_money_to_return(view: OrderView) -> bool:
-    """Return whether an unused checkout payment is to be voided, or an automatic refund to be approved."""
-    payment = view.payment
-    if payment.unused and payment.remainder() == 0:
-        return True
-    return bool(payment.taken or has_credit(view)) and any(refunds_due(view))
+def _has_unused_payment(view: OrderView) -> bool:
+    """Return whether a checkout payment that the order never used is next to be voided."""
+    return bool(view.payment.unused) and view.payment.remainder() == 0
 
 
 def _failed_refund_jobs(view: OrderView) -> Iterator[DesiredJob]:
@@ -529,7 +524,7 @@ def _close_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
     if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):
         return
     awaits_void = payment.remainder() != 0 and not payment.void_failed
-    if awaits_void or _has_money_to_return(view) or _has_unpaid_parcel(view):
+    if awaits_void or _has_unused_payment(view) or any(refunds_due(view)) or _has_unpaid_parcel(view):
         return
     if not any(parcel.useless_label() for parcel in view.fulfillments.values()):
         yield _job(view, Step.CLOSE)

@@ -8,8 +8,10 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
+from orderwright.domain.bundles import as_ordered
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import Hold, HoldReason
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.outside import LABEL_UNAVAILABLE, MISSING_DATA, UNVERIFIED
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition
@@ -17,8 +19,16 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
 from orderwright.domain.process.payments.attention import is_unverified
-from orderwright.domain.process.payments.balance import balance, funding, to_charge, to_refund
+from orderwright.domain.process.payments.balance import (
+    balance,
+    funding,
+    gateway_account,
+    refundable_for_shipped,
+    to_charge,
+    to_refund,
+)
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
+from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
 from orderwright.domain.values import format_money
@@ -119,9 +129,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         return advice, (release, *cancel)
     if reason is HoldReason.SHIPPING_LABEL and not unpaid:
         return _label_advice(view, release)
-    if unpaid and cancel:
-        advice = f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid."
-        return advice, (*cancel, override)
+    if cancel and (after_refund := _advice_after_refund(view, name, release, unpaid)):
+        return after_refund
     if reason is HoldReason.HIGH_RISK_OF_FRAUD and view.payment.has_open_dispute():
         advice = "Cancel the order, or wait until the dispute is decided. Release it only to ship regardless."
         return advice, (*cancel, override)
@@ -131,6 +140,41 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
         effect = "ships the goods and charges" if cancel else "charges"
         advice += f" Releasing it {effect} {_format(view, due) if due else 'nothing more'}."
     return advice, (release, *cancel)
+
+
+def _advice_after_refund(view: OrderView, name: str, release: Action, unpaid: int) -> Advice | None:
+    """Advise on goods that can still be cancelled, if money has gone back. `unpaid` went back at the provider."""
+    cancel = Action(ActionName.CANCEL_ORDER, view.order_id)
+    override = replace(release, when=Condition.SHIP_REGARDLESS)
+    if _has_given_up_payment(view, name):
+        return "Staff have refunded the order, so cancel the rest. Release it only to ship regardless.", (
+            cancel,
+            override,
+        )
+    if not unpaid:
+        return None
+    if name == HoldReason.PAYMENT_REVIEW and _is_small_refund(view, unpaid):
+        advice = f"The refund of {_format(view, unpaid)} is less than any item costs. Release the order, or cancel it."
+        return advice, (release, cancel)
+    return f"Cancel the order, or release it to ship goods worth {_format(view, unpaid)} unpaid.", (cancel, override)
+
+
+def _has_given_up_payment(view: OrderView, name: str) -> bool:
+    """Return whether staff have refunded the whole payment or, after a fraud warning, all shipped goods."""
+    if name == fraud_alerts.HOLD_NAMES["warning"]:
+        has_refund = any(refund.reduction() for refund in view.payment.refunds.values())
+        if has_refund and view.handed_over() and not refundable_for_shipped(view):
+            return True
+    return is_refunded_in_full(view)
+
+
+def _is_small_refund(view: OrderView, amount: int) -> bool:
+    """Return whether money that was refunded at the provider is too little to be for any unshipped unit."""
+    lines = view.placed.lines_by_number()
+    unshipped = as_ordered(view.placed.bundles, open_units(view.order, view.handed_over()))
+    prices = [lines[units.line].amount // lines[units.line].quantity for units in unshipped]
+    is_partial = gateway_account(view).held > 0 and not view.payment.disputes
+    return is_partial and amount < min(filter(None, prices), default=0)
 
 
 def _is_identified_by_reason(hold: Hold) -> bool:

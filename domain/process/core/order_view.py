@@ -65,6 +65,7 @@ class Process(Struct, frozen=True, kw_only=True):
     shop_changes: tuple[process_events.ShopChangeDetected, ...] = ()
     outside_refunds: tuple[process_events.OutsideRefundApproved, ...] = ()  # refunds that the gateway cannot pay
     settled: Mapping[process_events.Debt, int] = field(default_factory=dict)  # the minor units that the shop repaid
+    settled_by_connector: int = 0  # the part of `settled` that a connected shop has refunded or will never collect
     delay_email: process_events.DelayEmailPrepared | None = None
     recovery: Recovery = Recovery()
     shop: shops.ShopConnection = shops.ShopConnection()
@@ -186,8 +187,7 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
         case process_events.OutsideRefundApproved():
             return replace(process, outside_refunds=(*process.outside_refunds, event))
         case process_events.MoneyOwedSettled():
-            total = process.settled.get(event.debt, 0) + event.amount.amount
-            return replace(process, settled={**process.settled, event.debt: total})
+            return _apply_settlement(process, event)
         case process_events.RecoveryRequested():
             return replace(process, recovery=replace(process.recovery, requested_at=event.at))
         case process_events.RecoveryChecked():
@@ -204,6 +204,13 @@ def evolve_process(process: Process, event: process_events.ProcessEvent) -> Proc
             return replace(process, shop=shops.evolve(process.shop, event))
         case _:
             return replace(process, custom_steps=step_state.evolve(process.custom_steps, event))
+
+
+def _apply_settlement(process: Process, event: process_events.MoneyOwedSettled) -> Process:
+    if process.shop.is_connector(event.by):
+        process = replace(process, settled_by_connector=process.settled_by_connector + event.amount.amount)
+    total = process.settled.get(event.debt, 0) + event.amount.amount
+    return replace(process, settled={**process.settled, event.debt: total})
 
 
 def _apply_recovery_check(process: Process, event: process_events.RecoveryChecked) -> Process:

@@ -5,16 +5,11 @@ from typing import Literal
 
 from orderwright.domain.order import editing
 from orderwright.domain.order.events import EditRefusal, EditRequested, HoldReason
-from orderwright.domain.payment.surcharge import capture_id
+from orderwright.domain.payment.surcharge import Surcharge, capture_id
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.custom_steps.progress import blocks, unrepeatable_step
 from orderwright.domain.process.payments import capture_amounts
-from orderwright.domain.process.payments.balance import (
-    balance,
-    repaid,
-    returned_overpayment,
-    unexplained_external_refunds,
-)
+from orderwright.domain.process.payments.balance import balance, gateway_account, surplus_funds, to_charge
 from orderwright.domain.streams import order_stream
 
 _FRAUD_HOLDS = {HoldReason.HIGH_RISK_OF_FRAUD, HoldReason.PAYMENT_REVIEW}
@@ -38,9 +33,7 @@ def amount_due(view: OrderView, edit: EditRequested) -> int:
     before = capture_amounts.value_remaining(view)
     surcharge = view.payment.surcharges.get(edit.number)
     increase = capture_amounts.value_remaining(as_edited(view, edit, edit.at)).amount - before.amount
-    if surcharge and surcharge.status == "captured" and surcharge.amount.currency == before.currency:
-        increase -= surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
-    return max(0, increase - _spare_money(view))
+    return max(0, increase - _kept_of(view, surcharge) - _spare_money(view))
 
 
 def next_action(view: OrderView) -> Literal["apply", "charge"] | EditRefusal:
@@ -74,12 +67,23 @@ def payment_must_wait(view: OrderView) -> bool:
 
 def _spare_money(view: OrderView) -> int:
     """Return what the customer has paid or approved beyond the value of the goods, and has not got back."""
-    value = capture_amounts.value_remaining(view)
-    money = balance(view)
-    held = _still_collectable(view) + capture_amounts.unused_credit(view) - returned_overpayment(view) - repaid(view)
-    held -= unexplained_external_refunds(view, value.currency) + money.disputed
-    still_to_pay = value.amount - capture_amounts.value_paid(view).amount
-    return max(0, held - still_to_pay)
+    value = capture_amounts.value_remaining(view).amount
+    gateway = gateway_account(view)
+    edit = view.order.editing
+    paid = min(surplus_funds(view, gateway, value), gateway.held) - balance(view).disputed
+    surcharge = view.payment.surcharges.get(edit.number) if edit else None
+    paid -= _kept_of(view, surcharge)  # `amount_due` counts it
+    in_advance = capture_amounts.unused_credit(view) + view.payment.prepaid_remainder()
+    still_to_pay = value - capture_amounts.value_paid(view).amount
+    paid = min(paid, max(0, in_advance - still_to_pay))  # parcels can use no other money
+    return max(0, paid + _still_collectable(view) - to_charge(view, value))
+
+
+def _kept_of(view: OrderView, surcharge: Surcharge | None) -> int:
+    """Return what an edit's own payment has captured, less its refunds at the provider."""
+    if surcharge and surcharge.status == "captured" and surcharge.amount.currency == view.placed.total.currency:
+        return surcharge.amount.amount - view.payment.refunded_externally_on(surcharge.reference)
+    return 0
 
 
 def _still_collectable(view: OrderView) -> int:
@@ -89,8 +93,7 @@ def _still_collectable(view: OrderView) -> int:
         surcharge_captures = {capture_id(view.order_id, number) for number in payment.surcharges}
         is_untouched = not (payment.external_captures.keys() - surcharge_captures or payment.open or payment.declined)
         return capture_amounts.value_ordered(view, original=True).amount if is_untouched else 0
-    # An authorization that allows one capture ends with it. That does not apply to money `taken` at the checkout.
-    is_used_up = payment.one_capture and payment.drawn_on and not payment.taken
-    if is_used_up or payment.closed_by_capture or not payment.holds_money():
+    is_used_up = payment.one_capture and payment.drawn_on  # an authorization that allows one capture ends with it
+    if payment.taken or is_used_up or payment.closed_by_capture or not payment.holds_money():
         return 0
     return payment.remainder()

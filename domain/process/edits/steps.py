@@ -13,6 +13,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Incident
 from orderwright.domain.order.events import EditRefused, HoldReason
+from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.payment.surcharge import ALREADY_USED, Surcharge, capture_id, capture_without_call, key_of
 from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_payment
 from orderwright.domain.process.core.jobs import JobKey
@@ -84,15 +85,20 @@ def _has_new_shortage(view: OrderView, context: Context) -> bool:
 
 
 def _refund_surcharge(view: OrderView, surcharge: Surcharge | None, context: Context) -> Changes:
-    """Return the money of a refused edit. During a dispute, that waits until nothing is left to ship."""
+    """Return the money of a refused edit. During a dispute, that waits for the decision."""
     payment = view.payment
     if surcharge is None or surcharge.status != "captured" or payment.has_open_dispute():
         return ()
     currency = surcharge.amount.currency
     not_refunded = surcharge.amount.amount - payment.refunded_externally_on(surcharge.reference)
-    amount = Money(amount=min(not_refunded, payment.most_refundable(currency)), currency=currency)
+    amount = Money(amount=min(not_refunded, most_refundable(payment, currency)), currency=currency)
     refund = payments.PromiseRefund(
-        amount=amount, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
+        amount=amount,
+        reason=payments.RefundReason.NOT_SENT,
+        by="payment",
+        note="",
+        at=context.now,
+        excess=amount.amount,
     )
     return on_payment(view, refund) if amount.amount > 0 else ()
 

@@ -9,10 +9,11 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from orderwright.domain.outside import UNVERIFIED
+from orderwright.domain.payment import failed_refunds
 from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments import fraud_alerts, non_gateway_refunds
-from orderwright.domain.process.payments.balance import balance, refund_limit
+from orderwright.domain.process.payments import fraud_alerts
+from orderwright.domain.process.payments.balance import balance, outside_account, refundable_for_shipped
 from orderwright.domain.process.payments.money_owed import wait_for_payment
 from orderwright.domain.values import format_money
 
@@ -26,7 +27,7 @@ def shortfall_items(view: OrderView) -> Iterator[Item]:
         amount = view.money(money.shortfall)
         key = f"shortfall-{money.shortfall}"
         cause = "lost in a dispute" if money.lost else "refunded at the provider"
-        reason = "Goods shipped" if money.shipped else "Staff paid the customer back"
+        reason = "Goods shipped" if view.handed_over() else "Staff paid the customer back"
         yield Item(
             kind=Kind.SHORTFALL,
             key=key,
@@ -66,10 +67,12 @@ def payment_check_items(view: OrderView) -> Iterator[Item]:
             advice = "Decide the review at the payment provider."
             if fraud_alerts.capture_awaits_review(view):
                 problem += "; the capture waits for it"
-        elif wait_for_payment(view) or not refund_limit(view):
+        elif wait_for_payment(view) or not refundable_for_shipped(view):
             advice = "The payment cannot be refunded now. Check it at the payment provider, then dismiss this item."
         else:
             advice = "Refund the payment to avoid a dispute, or accept the risk and dismiss this item."
+            if view.can_cancel():
+                advice += " The refund covers only the shipped goods, so also cancel the rest of the order."
             actions.append(Action(ActionName.REFUND_ALL, view.order_id, then_dismiss=True))
         yield Item(
             kind=Kind.PAYMENT_CHECK,
@@ -115,26 +118,22 @@ def refund_after_appeal_items(view: OrderView) -> Iterator[Item]:
     A refund failed, and staff settled it because a lost dispute had paid the customer. The appeal took that money back.
     Staff may also have paid the customer themselves, so the item only asks.
     """
-    currency = view.placed.total.currency
-    for number, refund in view.payment.refunds.items():
-        if not refund.paid_by_disputes:  # what lost disputes had paid of it when staff settled it
-            continue
-        amount = view.money(refund.paid_by_disputes - view.payment.replaced_by_disputes(currency)[number])
-        if amount.amount > 0:
-            key = _appeal_key(number, amount.amount)
-            advice, actions = wait_for_payment(view) or (
-                "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
-                (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
-            )
-            yield Item(
-                kind=Kind.PAYMENT_CHECK,
-                key=key,
-                tag=f"{format_money(amount)} may be owed",
-                problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
-                action=advice,
-                actions=actions,
-                amount=amount,
-            )
+    for number, uncovered in failed_refunds.uncovered_by_appeals(view.payment, view.placed.total.currency).items():
+        amount = view.money(uncovered)
+        key = _appeal_key(number, amount.amount)
+        advice, actions = wait_for_payment(view) or (
+            "Pay the customer that amount another way, unless you already have. Then dismiss this item.",
+            (Action(ActionName.DISMISS, view.order_id, item=key, amount=amount),),
+        )
+        yield Item(
+            kind=Kind.PAYMENT_CHECK,
+            key=key,
+            tag=f"{format_money(amount)} may be owed",
+            problem=f"Refund {number} is settled, but a lost dispute no longer pays {format_money(amount)} of it",
+            action=advice,
+            actions=actions,
+            amount=amount,
+        )
 
 
 def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
@@ -150,9 +149,9 @@ def refund_paid_twice_items(view: OrderView) -> Iterator[Item]:
             continue
         # The key of the dismissed item contains its amount, so calculate that amount as if the dispute were still won.
         if_won = replace(payment, disputes={**payment.disputes, reference: replace(dispute, lost=False)})
-        paid_if_won = if_won.replaced_by_disputes(currency)
-        for number, paid_again in (payment.replaced_by_disputes(currency) - paid_if_won).items():
-            asked_of_staff = payment.refunds[number].paid_by_disputes - paid_if_won[number]
+        paid_if_won = failed_refunds.covered_by_disputes(if_won, currency)
+        for number, paid_again in (failed_refunds.covered_by_disputes(payment, currency) - paid_if_won).items():
+            asked_of_staff = failed_refunds.uncovered_by_appeals(if_won, currency)[number]
             if _appeal_key(number, asked_of_staff) in view.process.dismissed:
                 amount = view.money(min(asked_of_staff, paid_again))
                 key = f"refunded-twice-{number}-{amount.amount}"
@@ -175,10 +174,10 @@ def shop_payment_items(view: OrderView) -> Iterator[Item]:
     read = view.process.shop.last_read  # the order as the shop last showed it
     if not read:
         return
-    debt = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)  # cancelled goods and approved refunds
-    unsettled = debt - view.process.settled.get("outside", 0)  # less what is recorded as repaid
+    outside = outside_account(view)
+    unsettled = outside.unsettled
     if read.is_unpaid and unsettled > 0:
-        key = f"shop-total-{debt}"
+        key = f"shop-total-{outside.debt}"
         amount = format_money(view.money(unsettled))
         yield Item(
             kind=Kind.SHOP_CHANGE,

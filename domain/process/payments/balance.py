@@ -1,69 +1,114 @@
-"""Compare the amount that a customer paid for an order with the value of the order's goods.
+"""An order's balance: what the customer has paid, what has gone back, what the goods cost, and who owes whom.
 
-The functions that take a `value` predict the amounts to charge, void and refund if goods ship or are cancelled. Integer
-amounts are in minor units.
+Refund limits, automatic refunds, advice, pages, emails and reports read this balance. Amounts are in minor units of the
+order's currency. The money is in two accounts, because Orderwright can move only that of the first:
 
-An "external" capture or refund was made directly at the payment provider. "Credit" is money from external captures and
-from the payments for edits. A "prepayment" was captured by the shop's checkout; if its amount was wrong, it is a
-"rejected payment" and counts as credit. Both credit and a prepayment pay for goods without a further charge. A "share"
-is the part of an approved refund that is paid from one capture. If a share fails, an external refund or a lost dispute
-can "replace" it by paying the customer that money.
+- **The gateway** has the captures for parcels, a "prepayment" that the checkout captured, and "credit": captures that
+  staff made at the provider, the payments for edits, and a checkout payment that was rejected for its wrong amount.
+- **Outside** is what was paid by gift card, by transfer or in a connected shop. It pays for the first goods, so a
+  cancellation frees the gateway's money first. Staff or the connected shop pay it back.
+
+Money goes back for one of three purposes:
+
+1. It pays for no goods, as after a cancellation or an overpayment. That reduces the `excess`.
+2. It lowers the price, as for a return, a lost parcel or goodwill. Such `reductions` leave the `excess` unchanged.
+3. Its purpose is unknown, as for a refund at the provider or a lost dispute. Such `unexplained` money counts toward the
+   `excess` first, so that nothing is refunded twice. The rest leaves goods unpaid.
+
+The gateway's sums, for a prepayment of 110.00, a goodwill refund of 5.00 and a cancelled line of 30.00:
+
+    held   = received - approved refunds - other money that went back    105.00 = 110.00 - 5.00
+    funds  = held + reductions                                           110.00 = 105.00 + 5.00
+    excess = funds - value of the goods, but at most `held`               30.00 = 110.00 - 80.00
+
+A replacement order is free. Its goods stay in the balance of the order that was paid for, and so do refunds for them.
 """
 
+from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
 
-from orderwright.domain.order.events import SettledElsewhere
-from orderwright.domain.payment import Payment
-from orderwright.domain.payment.surcharge import capture_id
+from msgspec import Struct
+
+from orderwright.domain.order.events import HoldReason, SettledElsewhere
+from orderwright.domain.payment import Payment, failed_refunds
+from orderwright.domain.payment.refund import most_refundable
+from orderwright.domain.payment.surcharge import capture_id, is_capture_id
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.capture_amounts import (
-    gross_value,
-    has_credit,
-    unapplied_surcharges,
-    units_not_cancelled,
-    unused_credit,
-    value_handed_over,
-    value_not_cancelled,
-    value_ordered,
-    value_paid,
-)
-from orderwright.domain.streams import fulfillment_id
+from orderwright.domain.process.payments import capture_amounts as values
 from orderwright.domain.values import Money
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Balance:
-    """An order's money at the payment provider, in minor units of the order's currency.
+class GatewayAccount(Struct, frozen=True, kw_only=True):
+    """The money at the payment gateway, whatever the goods are worth."""
 
-    - `received`: all captures, including external ones and the unused part of a prepayment.
-    - `refunded`: paid out or pending at the provider, including external refunds.
-    - `disputed`, `lost`: open and lost disputes.
-    - `kept`: received, less approved refunds, external refunds and lost disputes.
-    - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
-    - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back, and money that
-      the customer got back twice.
-    - `elsewhere`: each payment outside the gateway, such as a gift card or the payment in a connected shop.
-    - `repaid`: paid back outside the gateway, by staff or by a connected shop.
-    - `goods`: the price of all that is not cancelled, with shipping and fees.
-    - `owed`: what the shop must still pay back, by any means. `due`: what the customer must still pay.
-    """
+    received: int  # all captures, including the prepayment
+    refunded: int  # paid out or pending, including refunds at the provider
+    lost: int  # in disputes
+    repaid: int  # paid back by staff in another way
+    unsent: int  # approved refunds that have not reached the gateway or have failed, and that nothing has covered
+    reductions: int
+    unexplained: int
 
-    received: int
-    refunded: int
-    disputed: int
-    lost: int
-    kept: int
-    shipped: int
-    overpaid: int
-    shortfall: int
+    @property
+    def held(self) -> int:
+        """What the shop has and has not promised to return. It is negative if the customer got too much back."""
+        return self.received - self.refunded - self.lost - self.repaid - self.unsent
+
+    @property
+    def funds(self) -> int:
+        """What counts as paid for goods."""
+        return self.held + self.reductions
+
+
+class OutsideAccount(Struct, frozen=True, kw_only=True):
+    """The money that was paid outside the gateway."""
+
+    unused: int  # it exceeds the price of the goods
+    approved: int  # refunds for goods that it has paid for
+    settled: int  # the part of those two that is recorded as repaid
+
+    @property
+    def debt(self) -> int:
+        """All that the shop must pay back or has paid back."""
+        return self.unused + self.approved
+
+    @property
+    def unsettled(self) -> int:
+        return self.debt - self.settled
+
+    @property
+    def repaid_unused(self) -> int:
+        """The part of `unused` that is settled. Repayments cover the approved refunds first."""
+        return min(self.unused, max(0, self.settled - self.approved))
+
+
+class Balance(Struct, frozen=True, kw_only=True):
+    """An order's money in both accounts."""
+
+    # What the customer has paid
+    received: int  # at the gateway
     elsewhere: tuple[SettledElsewhere, ...]
-    repaid: int
-    goods: int
-    written_off: int
-    owed: int
-    due: int
+
+    # What has gone back
+    refunded: int  # at the gateway, including pending refunds
+    repaid: int  # outside the gateway, by staff or by a connected shop
+    lost: int  # in disputes
+    disputed: int  # it goes back if the open disputes are lost
+
+    # The goods
+    goods: int  # the price of all that is not cancelled, with shipping and fees
+    written_off: int  # the part of it that the shop will not collect
+
+    # What the shop owes
+    to_refund: int  # the excess that a worker will refund
+    unsent: int  # approved refunds that the gateway has not paid
+    overpaid: int  # the excess about which staff decide
+    failed_at_provider: int  # refunds that staff made at the provider, and that failed
+    owed_outside: int
+
+    # What the customer owes
+    due: int  # still to be collected
+    shortfall: int  # the value of shipped goods that `unexplained` money took back, and what went back twice
 
     @property
     def paid_elsewhere(self) -> int:
@@ -81,182 +126,352 @@ class Balance:
     def net_paid(self) -> int:
         return self.paid - self.returned
 
+    @property
+    def owed(self) -> int:
+        return self.to_refund + self.unsent + self.overpaid + self.failed_at_provider + self.owed_outside
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Funding:
-    """The value of goods to ship, split by payment status.
 
-    `charged` is still to be charged, and `prepaid` was paid in advance. `unpaid` was also paid in advance, but the
-    customer got it back through a chargeback or a refund issued directly at the payment provider, or is owed it
-    because that refund failed.
-    """
+class Funding(Struct, frozen=True, kw_only=True):
+    """The value of goods to ship: still to be `charged`, `prepaid`, or `unpaid` because that money has gone back."""
 
     charged: int
     prepaid: int
     unpaid: int
 
 
+# --- the balance and its accounts ---
+
+
 def balance(view: OrderView) -> Balance:
     payment = view.payment
-    shipped = value_handed_over(view)
-    currency = shipped.currency
-    received = payment.captured_total() + payment.prepaid_remainder() + payment.captured_externally(currency)
-    shares = [share for _, _, share in payment.shares() if share.amount.currency == currency]
-    approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
-    external = payment.refunded_externally(currency)
-    lost = payment.taken_back(currency)
-    counted_twice = payment.replaced_refunds(currency).total()  # failed shares that `external` or `lost` has paid
-    kept = received - approved - external - lost + counted_twice
-    overpaid = 0 if _reserves_credit(view) else kept - max(value_not_cancelled(view).amount, _open_prepayment(payment))
-    # Shipped goods can also be unpaid because their capture is still to come. Only money that went back is a shortfall.
-    unpaid = shipped.amount - (kept - repaid(view))
-    shortfall = min(unpaid, _returned_unintentionally(view, currency))
+    placed = view.placed
+    shop = view.process.shop
+    gateway = gateway_account(view)
+    outside = outside_account(view)
+    value = values.value_not_cancelled(view).amount
+    automatic = _automatic_refund(view, gateway, value)
+    overpaid, failed_at_provider = _owed_by_staff(view, gateway, value)
+
+    due = to_charge(view, value)
+    owed_outside = max(0, outside.unsettled)
+    if shop.is_unpaid():  # the connected shop has yet to collect its part, so it has nothing to pay back
+        due += max(0, placed.settled_elsewhere() - outside.debt)
+        owed_outside = 0
+
     open_disputes = [dispute.amount for dispute in payment.disputes.values() if dispute.lost is None]
-    elsewhere = () if view.process.shop.is_unpaid() else view.placed.settled
-    if payment.collected_elsewhere:
-        elsewhere += (SettledElsewhere(by="elsewhere", amount=payment.collected_elsewhere),)
-    outside_debt = non_gateway_refunds.unused(view) + non_gateway_refunds.refunded(view)
-    outside_debt -= view.process.settled.get("outside", 0)
-    settled_shares = sum(share.amount.amount for share in shares if share.state == "elsewhere")
-    unsent = sum(share.amount.amount for share in shares if share.is_unsent())
     return Balance(
-        elsewhere=elsewhere,
-        repaid=sum(view.process.settled.values()) + settled_shares + view.process.shop.unexplained_refunds(),
-        goods=gross_value(view.placed, units_not_cancelled(view)),
+        received=gateway.received,
+        elsewhere=tuple(_payments_elsewhere(view)),
+        refunded=gateway.refunded,
+        repaid=gateway.repaid + _repaid_outside(view, outside),
+        lost=gateway.lost,
+        disputed=sum(money.amount for money in open_disputes if money.currency == placed.total.currency),
+        goods=values.gross_value(placed, values.units_not_cancelled(view)),
         written_off=payment.written_off,
-        owed=max(0, overpaid) + max(0, outside_debt) + unsent,
-        due=to_charge(view, value_not_cancelled(view).amount),
-        received=received,
-        refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
-        disputed=sum(money.amount for money in open_disputes if money.currency == currency),
-        lost=lost,
-        kept=kept,
-        shipped=shipped.amount,
-        overpaid=max(0, overpaid),
-        shortfall=max(0, shortfall),
+        to_refund=automatic,
+        unsent=gateway.unsent,
+        overpaid=overpaid,
+        failed_at_provider=failed_at_provider,
+        owed_outside=owed_outside,
+        due=due,
+        shortfall=_shortfall(view, gateway),
     )
 
 
-def unexplained_external_refunds(view: OrderView, currency: str) -> int:
-    """Return the external refunds and lost disputes, less those with a known purpose.
-
-    The known purposes are to return a rejected payment, to pay a refund that had failed, and to pay for a return.
-    """
+def gateway_account(view: OrderView) -> GatewayAccount:
     payment = view.payment
-    if not (payment.external_refunds or payment.disputes):
+    currency = view.placed.total.currency
+    external = payment.refunded_externally(currency)
+    lost = payment.taken_back(currency)
+
+    # A failed refund counts only with the part that neither `external` nor `lost` has covered.
+    covered = failed_refunds.covered(payment, currency) if external or lost else Counter[int]()
+    issued = unsent = 0
+    repaid = repaid_debts(view)
+    for number, refund in payment.refunds.items():
+        if refund.currency() == currency:
+            settled = refund.amount_in("elsewhere")
+            issued += refund.amount_in("pending", "refunded")
+            repaid += max(0, settled - covered[number])
+            unsent += refund.amount_in("owed", "refused", "bounced") - max(0, covered[number] - settled)
+
+    # The known purposes of `external` and `lost`: a rejected payment, a failed refund, or a return that deducted them.
+    unexplained = max(0, external + lost - payment.returned_credit(currency) - covered.total())
+    for_returns = min(unexplained, sum(credit.deducted_external for credit in view.returns.credits))
+    unexplained -= for_returns
+
+    itemized = sum(refund.amount() for refund in payment.refunds.values() if refund.is_itemized())
+    received = payment.captured_total() + payment.prepaid_remainder() + payment.captured_externally(currency)
+    return GatewayAccount(
+        received=received,
+        refunded=issued + external,
+        lost=lost,
+        repaid=repaid,
+        unsent=unsent,
+        reductions=itemized + for_returns + _reductions_by_amount(view, received - unexplained),
+        unexplained=unexplained,
+    )
+
+
+def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> OutsideAccount:
+    """Return the account as it will be once the units in `cancelling` are cancelled too."""
+    placed = view.placed
+    if not placed.settled:
+        return OutsideAccount(unused=0, approved=0, settled=0)
+    units = values.units_not_cancelled(view) - Counter(cancelling)
+    price = values.gross_value(placed, units)
+    if not values.incurs_fees(placed, units):  # the order no longer charges the shipping, which may be refunded already
+        price += sum(min(refund.shipping, refund.amount.amount) for refund in view.process.outside_refunds)
+    return OutsideAccount(
+        unused=max(0, placed.settled_elsewhere() - price),
+        approved=sum(refund.amount.amount for refund in view.process.outside_refunds),
+        settled=view.process.settled.get("outside", 0),
+    )
+
+
+def _payments_elsewhere(view: OrderView) -> Iterator[SettledElsewhere]:
+    """Yield the payments outside the gateway. What a connected shop settled without a refund was never paid."""
+    read = view.process.shop.last_read
+    never_paid = max(0, view.process.settled_by_connector - read.explained) if read else 0
+    for part in () if view.process.shop.is_unpaid() else view.placed.settled:
+        if part.amount > never_paid:
+            yield SettledElsewhere(by=part.by, amount=part.amount - never_paid)
+        never_paid = max(0, never_paid - part.amount)
+    if view.payment.collected_elsewhere:
+        yield SettledElsewhere(by="elsewhere", amount=view.payment.collected_elsewhere)
+
+
+def _repaid_outside(view: OrderView, outside: OutsideAccount) -> int:
+    """Return what the customer got back of the outside money. A shop's refund that staff also recorded counts once."""
+    shop = view.process.shop
+    if shop.last_read is None:
+        return outside.settled
+    if shop.is_unpaid():
         return 0
-    explained = payment.returned_credit(currency) + payment.replaced_refunds(currency).total()
-    # A return's compensation was lowered by `deducted_external`, because the customer already had that money.
-    explained += sum(item.deducted_external for item in view.returns.credits if item.amount.currency == currency)
-    return max(0, payment.refunded_externally(currency) + payment.taken_back(currency) - explained)
+    by_staff = outside.settled - view.process.settled_by_connector
+    recorded_twice = max(0, shop.last_read.explained - view.process.settled_by_connector)
+    return shop.last_read.explained + shop.unexplained_refunds() + max(0, by_staff - recorded_twice)
 
 
-def failed_external_refunds(view: OrderView) -> int:
-    """Return the total of the failed external refunds, up to the money that is kept for goods.
+def repaid_debts(view: OrderView) -> int:
+    """Return the overpayments and the failed refunds at the provider that staff have paid in another way."""
+    return view.process.settled.get("overpayment", 0) + view.process.settled.get("external_refund", 0)
 
-    The shop owes this amount. It can be negative, which callers treat as 0. What is kept beyond the goods' value is an
-    overpayment, which `listed_overpayment` returns.
-    """
+
+def _reductions_by_amount(view: OrderView, received: int) -> int:
+    """Return what staff refunded without naming goods, less the part that returned an excess."""
     payment = view.payment
-    total = _failed_refund_total(view)
-    if not total:
-        return 0
-    # A refund that was settled because an external one had paid it is unpaid again if that one has failed since.
-    replaced = payment.replaced_refunds(view.placed.total.currency)
-    unpaid_again = sum(max(0, refund.paid_externally - replaced[n]) for n, refund in payment.refunds.items())
-    still_held = payment.most_refundable(view.placed.total.currency) + payment.prepaid_remainder() + unpaid_again
-    return min(total, still_held - balance(view).overpaid)
+    refunds = [refund for refund in payment.refunds.values() if refund.is_by_amount()]
+    if not refunds:
+        return -_repeated(payment)
+    total = sum(refund.reduction() for refund in refunds) - _repeated(payment)
+    if not view.order.edits:  # a refund that records no purpose first returns what exceeds the whole order's total
+        ordered = values.value_ordered(view)
+        beyond_total = received - payment.returned_credit(ordered.currency) - repaid_debts(view) - ordered.amount
+        beyond_total -= sum(refund.amount() - refund.reduction() for refund in refunds)
+        total -= max(0, min(beyond_total, _without_purpose(payment)))
+    return total
 
 
-def listed_overpayment(view: OrderView) -> int:
-    """Return the overpayment that `failed_external_refunds` does not cover.
-
-    An external refund returns an overpayment first. So if it fails, the customer is owed the larger of the two amounts,
-    not their sum.
-    """
-    overpaid = balance(view).overpaid
-    owed = max(overpaid, _failed_refund_total(view))
-    return min(overpaid, owed - max(0, failed_external_refunds(view)))
+def _repeated(payment: Payment) -> int:
+    """Return the refunds by staff that were for cancelled goods, as the withdrawal of an automatic refund shows."""
+    return sum(refund.repeated() for refund in payment.refunds.values() if refund.automatic)
 
 
-def returned_overpayment(view: OrderView) -> int:
-    """Return what operators refunded before any parcel was captured, which can only have been an overpayment."""
-    refunds = view.payment.refunds.values()
-    return sum(refund.amount() for refund in refunds if refund.precedes_captures and not refund.automatic)
+def _without_purpose(payment: Payment) -> int:
+    """Return the refunds by amount from releases up to 0.4.0, which do not record whether they returned an excess."""
+    return sum(item.amount() for item in payment.refunds.values() if item.is_by_amount() and item.excess is None)
 
 
-def repaid(view: OrderView) -> int:
-    """Return the captured amount that an operator paid back outside the gateway. It must not be refunded again."""
-    # `settled` holds the repaid amount by kind of debt. An `outside` debt is money that the gateway never captured.
-    return sum(amount for debt, amount in view.process.settled.items() if debt != "outside")
-
-
-def refund_limit(view: OrderView) -> int:
-    """Return the most that an operator can refund. Money for unshipped goods is refunded only by cancelling them."""
-    total = value_not_cancelled(view)
-    # Reserve the credit that unpaid goods will use. While an edit can still use the rest, reserve all of it.
-    reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
-    if _reserves_credit(view):
-        reserved = max(reserved, unused_credit(view) - returned_overpayment(view))
-        if edit := view.order.editing:  # `unused_credit` excludes the payment for a pending edit
-            reserved += view.payment.refundable(capture_id(view.order_id, edit.number))
-    return max(0, view.payment.most_refundable(total.currency) - max(0, reserved) - repaid(view))
-
-
-def cancellation_refund(view: OrderView, prepaid: int, credit: int) -> int:
-    """Return the refund for cancelled goods, given the unused parts of the prepayment and of the credit."""
-    credit -= max(returned_overpayment(view), _refunded_excess(view))  # operators have already refunded this
-    # A parcel that was settled as "paid elsewhere" may have used an external capture, but not the payment for an edit.
-    edit_captures = {capture_id(view.order_id, number) for number in view.payment.surcharges}
-    external = sum(money.amount for key, money in view.payment.external_captures.items() if key not in edit_captures)
-    paid_elsewhere = sum(amount.amount for amount in view.payment.settled.values())
-    credit = max(0, credit - min(paid_elsewhere, external))
-    return prepaid + credit - repaid(view) - unexplained_external_refunds(view, view.placed.total.currency)
+# --- what the shop owes ---
 
 
 def refunds_due(view: OrderView) -> Iterator[Money]:
-    """Yield the automatic refunds due once nothing is left to ship: money for cancelled goods or in a wrong currency.
+    """Yield the refunds that a worker must approve now: the excess, and at the end any money in another currency."""
+    payment = view.payment
+    has_unused_money = view.order.cancelled or view.order.edits or payment.prepayment_id in payment.captured
+    if not (values.has_credit(view) or (payment.prepayment_id and has_unused_money)):
+        return
+    if payment.has_open_dispute() or view.order.editing or awaits_recovery(view):
+        return
+    value = values.value_not_cancelled(view)
+    due = _automatic_refund(view, gateway_account(view), value.amount)
+    if due:
+        yield view.money(due)
+    if not (view.has_unshipped_goods() or view.has_unpaid_shipment()):
+        yield from foreign_money(view)
 
-    Unexplained external refunds count toward it. Any other overpayment may be intended, so an operator decides.
+
+def awaits_recovery(view: OrderView) -> bool:
+    """Return whether staff may still repeat an edit that a restore has lost, and that the excess pays for."""
+    return HoldReason.RECOVERY in view.order.holds and view.has_unshipped_goods()
+
+
+def foreign_money(view: OrderView) -> Iterator[Money]:
+    """Yield the money in each other currency that has not gone back yet. It pays for no goods."""
+    payment = view.payment
+    currencies = {money.currency for money in payment.external_captures.values()} - {view.placed.total.currency}
+    for currency in sorted(currencies):
+        left = most_refundable(payment, currency) - _withdrawn(payment, currency)
+        if left > 0:
+            yield Money(amount=left, currency=currency)
+
+
+def surplus_funds(view: OrderView, gateway: GatewayAccount, value: int) -> int:
+    """Return the funds that goods worth `value` leave over. The result is negative if more than that has gone back."""
+    payment = view.payment
+    # Parcels that staff have settled need no funds, unless "paid elsewhere" meant a capture at the provider.
+    settled = sum(money.amount for money in payment.settled.values())
+    at_provider = sum(money.amount for key, money in payment.external_captures.items() if not is_capture_id(key))
+    needed = value - max(0, settled - at_provider)
+    # What the money received so far does not cover is charged later. The payment of an unapplied edit covers nothing.
+    usable = gateway.received - payment.returned_credit(view.placed.total.currency) - values.unapplied_surcharges(view)
+    return gateway.funds - min(needed, usable) - _refunded_uncharged_shipping(view)
+
+
+def _refunded_uncharged_shipping(view: OrderView) -> int:
+    """Return a refund of the shipping if the order no longer charges any, so that it is not refunded again."""
+    refunded = sum(min(refund.shipping, refund.amount()) for refund in view.payment.refunds.values())
+    return refunded if refunded and not values.incurs_fees(view.placed, values.units_not_cancelled(view)) else 0
+
+
+def _excess(view: OrderView, gateway: GatewayAccount, value: int) -> int:
+    return max(0, min(surplus_funds(view, gateway, value), gateway.held))
+
+
+def _automatic_refund(view: OrderView, gateway: GatewayAccount, value: int) -> int:
+    """Return the excess that a worker refunds. Without a cancellation or an edit, that is only an unused prepayment.
+
+    Any other overpayment may be intended, so staff decide. They also decide about a refund that they have withdrawn.
     """
     payment = view.payment
-    placed = view.order.placed
-    prepaid = payment.captured.get(fulfillment_id(view.order_id, 0))  # parcel 0 holds the unused part of a prepayment
-    if placed is None or not (prepaid or has_credit(view)):
-        return
-    if payment.has_open_dispute() or view.order.editing:
-        return
-    captured_currencies = {money.currency for money in payment.external_captures.values()}
-    for currency in sorted({placed.total.currency, *captured_currencies}):
-        if currency == placed.total.currency:
-            credit = unused_credit(view) if view.order.cancelled or view.order.edits else 0
-            due = cancellation_refund(view, prepaid.amount if prepaid else 0, credit) + unapplied_surcharges(view)
-        else:
-            # Money in another currency pays for no goods, so all of it is due that has not gone back yet.
-            due = payment.captured_externally(currency) - payment.returned_credit(currency)
-            due -= unexplained_external_refunds(view, currency)
-        due -= sum(  # the automatic refunds that are already approved
-            share.amount.amount
-            for number, _, share in payment.shares()
-            if share.amount.currency == currency and payment.refunds[number].automatic
-        )
-        amount = min(due, payment.most_refundable(currency))
-        if amount > 0:
-            yield Money(amount=amount, currency=currency)
+    due = _excess_not_withdrawn(view, gateway, value)
+    if not due or view.order.cancelled or view.order.edits:
+        return due
+    unused = payment.captured.get(payment.prepayment_id)
+    approved = sum(refund.amount() for refund in payment.refunds.values() if refund.automatic)
+    return max(0, min(due, unused.amount - approved - gateway.unexplained - repaid_debts(view))) if unused else 0
+
+
+def _excess_not_withdrawn(view: OrderView, gateway: GatewayAccount, value: int) -> int:
+    due = _excess(view, gateway, value) - _withdrawn(view.payment, view.placed.total.currency)
+    return min(due, _refundable(view, gateway)) if due > 0 else 0
+
+
+def _withdrawn(payment: Payment, currency: str) -> int:
+    """Return the automatic refunds that staff have withdrawn, except as repetitions of their own."""
+    refunds = [refund for refund in payment.refunds.values() if refund.automatic and refund.currency() == currency]
+    return sum(refund.amount_in("withdrawn") for refund in refunds if not refund.repeated())
+
+
+def _owed_by_staff(view: OrderView, gateway: GatewayAccount, value: int) -> tuple[int, int]:
+    """Return the overpayment and the failed refunds at the provider that no worker will pay.
+
+    A refund at the provider returns the excess first. So if it fails, the shop owes the larger of the two, not their sum.
+    """
+    payment = view.payment
+    currency = view.placed.total.currency
+    automatic = _automatic_refund(view, gateway, value)
+    overpaid = _excess(view, gateway, value) - automatic
+    if overpaid and _without_purpose(payment):  # such a refund may have returned it
+        overpaid = max(0, overpaid - min(_without_purpose(payment), gateway.reductions))
+    attempts = [refund for refund in payment.failed_external_refunds().values() if refund.amount.currency == currency]
+    if not attempts:
+        return overpaid, 0
+    failed = sum(refund.amount.amount for refund in attempts)
+    failed -= failed_refunds.failed_again(payment, currency).total()  # they are owed as the refunds that they repeated
+    since = min(refund.refunds_before for refund in attempts)
+    failed -= sum(refund.amount() for number, refund in payment.refunds.items() if refund.automatic and number > since)
+    failed -= automatic + repaid_debts(view)
+    still_held = gateway.held + failed_refunds.uncovered_since_settlement(payment, currency).total() - automatic
+    owed = max(overpaid, min(failed, still_held))
+    failed = max(0, min(failed, still_held - overpaid))
+    return owed - failed, failed
+
+
+# --- what staff can refund ---
+
+
+def refund_limit(view: OrderView) -> int:
+    """Return the most that staff can refund at the gateway: all that the shop holds, unless a payment relies on it."""
+    if view.payment.declined:  # the customer is asked only for the rest
+        return refundable_for_shipped(view)
+    return max(0, _refundable(view, gateway_account(view)) - _paid_for_pending_edit(view))
+
+
+def refundable_for_shipped(view: OrderView) -> int:
+    """Return the part of `refund_limit` that neither pays for unshipped goods nor is about to be refunded."""
+    payment = view.payment
+    gateway = gateway_account(view)
+    value = values.value_not_cancelled(view).amount
+    in_advance = value - values.value_paid(view).amount - to_charge(view, value)
+    in_advance += min(0, surplus_funds(view, gateway, value))  # it has gone back at the provider
+    early = [refund for refund in payment.refunds.values() if refund.precedes_captures and refund.is_by_amount()]
+    in_advance -= sum(refund.reduction() for refund in early)  # such a refund was not for the shipped goods
+    reserved = max(0, in_advance) + max(_automatic_refund(view, gateway, value), _paid_for_pending_edit(view))
+    return max(0, _refundable(view, gateway) - reserved)
+
+
+def refundable_outside(view: OrderView) -> int:
+    """Return the outside money that has paid for shipped goods and is not yet approved for a refund."""
+    used = min(view.placed.settled_elsewhere(), values.gross_value(view.placed, values.paid_units(view)))
+    return used - outside_account(view).approved
+
+
+def _refundable(view: OrderView, gateway: GatewayAccount) -> int:
+    """Return the money that is held, as far as the provider can refund it."""
+    return min(gateway.held, most_refundable(view.payment, view.placed.total.currency))
+
+
+def _paid_for_pending_edit(view: OrderView) -> int:
+    edit = view.order.editing
+    return view.payment.refundable(capture_id(view.order_id, edit.number)) if edit else 0
+
+
+# --- money that went back for unknown goods, which a return or a claim can deduct ---
+
+
+def refunded_by_amount(view: OrderView) -> int:
+    """Return what staff or a connected shop refunded without naming goods, and no return has deducted."""
+    gateway = gateway_account(view)
+    total = max(0, _reductions_by_amount(view, gateway.received - gateway.unexplained))
+    total += sum(item.amount.amount for item in view.process.outside_refunds if not (item.units or item.shipping))
+    total += view.process.settled.get("external_refund", 0)  # failed at the provider, then paid in another way
+    total += view.process.shop.unexplained_refunds()
+    return max(0, total - sum(credit.deducted for credit in view.returns.credits))
+
+
+def refunded_at_provider(view: OrderView) -> int:
+    """Return the `unexplained` money that no cancellation or overpayment accounts for."""
+    gateway = gateway_account(view)
+    if not gateway.unexplained:
+        return 0
+    return max(0, min(gateway.unexplained, -surplus_funds(view, gateway, values.value_not_cancelled(view).amount)))
+
+
+def _shortfall(view: OrderView, gateway: GatewayAccount) -> int:
+    """Return the money that went back unintentionally, as far as it leaves shipped goods unpaid or exceeds the payment."""
+    payment = view.payment
+    if not (payment.external_refunds or payment.disputes):
+        return 0
+    currency = view.placed.total.currency
+    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
+    recovered = [payment.external_refunds[reference] for reference in payment.recovered_refunds]
+    unintended = gateway.unexplained - sum(refund.amount.amount for refund in recovered if not refund.failed)
+    # Staff may have repaid a part of a rejected payment that the provider then refunded in full.
+    rejected = payment.returned_credit(currency)
+    unintended += max(0, min(rejected, rejected + repaid_debts(view) - payment.captured_externally(currency)))
+    missing = max(values.value_handed_over(view).amount - gateway.funds, -gateway.held)
+    return max(0, min(unintended, missing))
+
+
+# --- predictions for goods worth `value` ---
 
 
 def to_charge(view: OrderView, value: int) -> int:
     """Return what the gateway must still collect for goods worth `value`, which includes the goods already paid for."""
-    return max(0, value - value_paid(view).amount - unused_credit(view) - view.payment.prepaid_remainder())
-
-
-def funding(view: OrderView, value: int) -> Funding:
-    """Return how the next goods are paid for. `value` is their value plus that of all goods already shipped."""
-    shipped = value_handed_over(view).amount
-    charged = to_charge(view, value) - to_charge(view, shipped)
-    paid_in_advance = value - shipped - charged
-    unpaid = _shortfall(view, value) - _shortfall(view, shipped)
-    return Funding(charged=charged, prepaid=paid_in_advance - unpaid, unpaid=unpaid)
+    paid = values.value_paid(view).amount + values.unused_credit(view) + view.payment.prepaid_remainder()
+    return max(0, value - paid)
 
 
 def to_release(view: OrderView, value: int) -> int:
@@ -268,70 +483,20 @@ def to_release(view: OrderView, value: int) -> int:
 
 
 def to_refund(view: OrderView, value: int) -> int:
-    """Return what `refunds_due` will yield in the order's currency if only goods worth `value` remain."""
-    still_to_pay = value - value_paid(view).amount
-    credit_left = unused_credit(view) - still_to_pay  # if negative, the prepayment covers the rest
-    prepayment_left = max(0, view.payment.prepaid_remainder() + min(0, credit_left))
-    return max(0, min(cancellation_refund(view, prepayment_left, credit_left), balance(view).kept))
+    """Return what a worker refunds if a cancellation or an edit leaves only goods worth `value`."""
+    return _excess_not_withdrawn(view, gateway_account(view), value)
 
 
-def _returned_unintentionally(view: OrderView, currency: str) -> int:
-    """Return the money that the customer got back without a known purpose, or twice."""
-    # Orderwright had sent these refunds itself. They count as external only because a restore lost their events.
-    recovered = [view.payment.external_refunds[reference] for reference in view.payment.recovered_refunds]
-    intended = sum(refund.amount.amount for refund in recovered if not refund.failed)
-    return unexplained_external_refunds(view, currency) - intended + _returned_twice(view, currency)
+def funding(view: OrderView, value: int) -> Funding:
+    """Return how the next goods are paid for. `value` is their value plus that of all goods already shipped."""
+    shipped = values.value_handed_over(view).amount
+    charged = to_charge(view, value) - to_charge(view, shipped)
+    unpaid = _unpaid(view, value) - _unpaid(view, shipped)
+    return Funding(charged=charged, prepaid=value - shipped - charged - unpaid, unpaid=unpaid)
 
 
-def _failed_refund_total(view: OrderView) -> int:
-    """Return the total of the failed external refunds, less those that were to pay a dispute or one of our refunds."""
-    payment = view.payment
-    for_disputes = {dispute.refund for dispute in payment.disputes_with_failed_refund()}
-    failed = [item.amount for key, item in payment.external_refunds.items() if item.failed and key not in for_disputes]
-    if not failed:
+def _unpaid(view: OrderView, value: int) -> int:
+    """Return how much of goods worth `value` stays unpaid, because the customer got that money back or is owed it."""
+    if not (view.payment.external_refunds or view.payment.disputes):
         return 0
-    currency = view.placed.total.currency
-    total = sum(amount.amount for amount in failed if amount.currency == currency)
-    # Such a refund of ours is either still listed as owed, or an operator has settled it since the failure.
-    total -= payment.replaced_refunds(currency, failed=True).total()
-    return total - sum(refund.failed_externally for refund in payment.refunds.values())
-
-
-def _returned_twice(view: OrderView, currency: str) -> int:
-    """Return the part of a rejected payment that staff paid back themselves, and that the provider also refunded."""
-    returned = view.payment.returned_credit(currency)
-    excess = returned + repaid(view) - view.payment.captured_externally(currency)
-    return max(0, min(returned, excess))
-
-
-def _open_prepayment(payment: Payment) -> int:
-    """Return the prepayment while it has a remainder, else 0. The `void` step refunds that, so it is no overpayment."""
-    return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
-
-
-def _reserves_credit(view: OrderView) -> bool:
-    """Return whether an edited order keeps its credit, which another edit can use. A worker refunds the rest later."""
-    return bool(view.order.edits) and (view.order.editing is not None or view.has_unshipped_goods())
-
-
-def _refunded_excess(view: OrderView) -> int:
-    """Return what operators refunded, without naming goods, of the money that exceeds the whole order's total."""
-    refunds = [refund for refund in view.payment.refunds.values() if not refund.automatic]
-    without_goods = sum(refund.amount() for refund in refunds if not (refund.units or refund.shipping))
-    if not without_goods or view.order.edits:  # after an edit, such money may have paid for removed goods
-        return 0
-    total = value_ordered(view)
-    excess = balance(view).received - view.payment.returned_credit(total.currency) - total.amount
-    returned_otherwise = repaid(view) + unexplained_external_refunds(view, total.currency)
-    return max(0, min(without_goods, excess - returned_otherwise))
-
-
-def _shortfall(view: OrderView, value: int) -> int:
-    """Return how much of goods worth `value` would stay unpaid, because the customer got that money back."""
-    failed_refunds = max(0, failed_external_refunds(view))  # the shop owes them, or has paid them another way
-    taken_back = unexplained_external_refunds(view, view.placed.total.currency) + failed_refunds
-    if not taken_back:
-        return 0
-    repaid_overpayment = view.process.settled.get("overpayment", 0)
-    kept = balance(view).kept - failed_refunds - repaid_overpayment
-    return max(0, min(taken_back, value - to_charge(view, value) - kept))
+    return max(0, balance(view).failed_at_provider - surplus_funds(view, gateway_account(view), value))

@@ -8,9 +8,10 @@ from collections import Counter
 from collections.abc import Collection, Sequence
 
 from orderwright.domain.order import OrderPlaced
+from orderwright.domain.payment.surcharge import capture_id
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.streams import fulfillment_id
-from orderwright.domain.values import Money, OrderLine, Units, by_line
+from orderwright.domain.values import Money, Units, by_line
 
 
 def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -> Money:
@@ -48,7 +49,25 @@ def unused_credit(view: OrderView) -> int:
     # The capture of an edit's payment is recorded as an external capture, even if the edit was never applied.
     credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
     used = value.amount - collected  # the part of the paid parcels' value that no capture or settlement covered
-    return max(0, credit - unapplied_surcharges(view) - used)
+    return max(0, credit - unapplied_surcharges(view) - used - _refunded_credit(view))
+
+
+def _refunded_credit(view: OrderView) -> int:
+    """Return the credit that a worker has refunded, so that goods which an edit adds later cannot use it."""
+    payment = view.payment
+    refused = {
+        capture_id(view.order_id, edit.request.number)
+        for edit in view.order.edits
+        if edit.refusal and edit.refusal.reason != "lost"
+    }
+    credit = payment.external_captures.keys() - refused
+    return sum(
+        share.amount.amount
+        for number, capture, share in payment.shares()
+        if payment.refunds[number].automatic
+        and capture in credit
+        and share.amount.currency == view.placed.total.currency
+    )
 
 
 def unapplied_surcharges(view: OrderView) -> int:
@@ -168,11 +187,12 @@ def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:
     The first n units of a line cost `amount * n // quantity`, so the parcel amounts always add up to the line total.
     """
     amount = sum([line.amount * units[line.number] // line.quantity for line in placed.lines])
-    if any(units[line.number] for line in _fee_bearing_lines(placed)):
+    if incurs_fees(placed, units):
         amount += placed.shipping.amount + sum([fee.amount for fee in placed.fees])
     return amount
 
 
-def _fee_bearing_lines(placed: OrderPlaced) -> Sequence[OrderLine]:
-    """Return the lines whose first unit incurs shipping and fees: the physical lines or, without any, all lines."""
-    return [line for line in placed.lines if not line.digital] or placed.lines
+def incurs_fees(placed: OrderPlaced, units: Counter[int]) -> bool:
+    """Return whether these units incur shipping and fees: any physical unit or, if the order has none, any unit."""
+    lines = [line for line in placed.lines if not line.digital] or placed.lines
+    return any(units[line.number] for line in lines)

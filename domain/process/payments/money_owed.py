@@ -7,16 +7,18 @@ made directly at the payment provider and failed, and `outside` money, which was
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from orderwright.domain.outside_text import code_in_words
+from orderwright.domain.payment import failed_refunds
 from orderwright.domain.process.core.attention_item import Action, ActionName, Advice, Condition, Item, Kind
 from orderwright.domain.process.core.events import Debt
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ORDER_MISSING
-from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.balance import failed_external_refunds, listed_overpayment
-from orderwright.domain.process.payments.capture_amounts import has_credit
+from orderwright.domain.process.payments.balance import balance
 from orderwright.domain.process.payments.lost_refunds import reason_to_confirm
+from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.shops.changes import can_still_ship, open_conflicts, was_imported_unpaid
 from orderwright.domain.streams import fulfillment_number
 from orderwright.domain.values import Money, format_money
@@ -25,29 +27,23 @@ from orderwright.domain.values import Money, format_money
 def money_owed(view: OrderView) -> list[Item]:
     """Return the amounts that the shop owes and that an operator must pay manually."""
     items = list(_failed_refunds(view))
+    money = balance(view)
 
-    # The same money can move between these two debts. What staff paid beyond one of them counts toward the other.
-    overpaid = listed_overpayment(view)
-    failed = max(0, failed_external_refunds(view))
-    beyond_overpaid = max(0, view.process.settled.get("overpayment", 0) - overpaid)
-    beyond_failed = max(0, view.process.settled.get("external_refund", 0) - failed)
-
+    delayed = money.to_refund if view.payment.has_open_dispute() else 0  # a worker refunds it if the dispute is won
     cause = "to the customer, who paid more than the goods cost"
     advice = "Refund that amount, or pay it another way and record it as settled."
-    items += _debt_item(view, "overpayment", overpaid - beyond_failed, cause, advice)
+    items += _debt_item(view, "overpayment", money.overpaid + delayed, cause, advice)
 
     cause = "to the customer: a refund made at the provider failed"
     advice = "Unless a later refund or a lost dispute has replaced it, pay the customer another way. Then record it as settled."
-    items += _debt_item(view, "external_refund", failed - beyond_overpaid, cause, advice)
+    items += _debt_item(view, "external_refund", money.failed_at_provider, cause, advice)
 
     read = view.process.shop.last_read
-    if read and read.is_unpaid:  # the shop has received nothing that it could pay back
-        return items
-    payers = "the customer" if read else " / ".join(part.by for part in view.placed.settled)
-    approved_refunds = non_gateway_refunds.refunded(view)
-    outside = non_gateway_refunds.unused(view) + approved_refunds
-    outside -= read.pending_refunds if read else 0  # the shop is already paying these
-    items += _debt_item(view, "outside", outside, f"to {payers} after a cancellation or refund", _outside_advice(view))
+    outside = money.owed_outside - (read.pending_refunds if read else 0)  # the shop is already paying these
+    if outside > 0:
+        means = "" if read else f" (paid by {' / '.join(part.by for part in view.placed.settled)})"
+        cause = f"to the customer{means} after a cancellation or refund"
+        items += _debt_item(view, "outside", outside, cause, _outside_advice(view))
     return items
 
 
@@ -95,12 +91,12 @@ def _refunds_may_be_unrecorded(view: OrderView) -> bool:
     return bool(read and read.reason and can_still_ship(view))  # `reason` says why the order must wait
 
 
-def _debt_item(view: OrderView, debt: Debt, total: int, cause: str, advice: str) -> Iterator[Item]:
-    """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
-    amount = view.money(total - view.process.settled.get(debt, 0))
-    if amount.amount <= 0:
+def _debt_item(view: OrderView, debt: Debt, owed: int, cause: str, advice: str) -> Iterator[Item]:
+    """Yield an item if anything is owed. Its key includes what is settled, so a stale key cannot settle more."""
+    if owed <= 0:
         return
-    key = f"{debt}-{total}"
+    amount = view.money(owed)
+    key = f"{debt}-{owed + view.process.settled.get(debt, 0)}"
     # The action names no amount if the shop or a lost dispute may already have returned some of the money.
     if debt == "outside":
         is_certain = not (view.process.shop_changes or view.process.shop.conflicts or _refunds_may_be_unrecorded(view))
@@ -113,9 +109,6 @@ def _debt_item(view: OrderView, debt: Debt, total: int, cause: str, advice: str)
     wait = wait_for_payment(view)
     if wait and debt != "outside":  # the provider cannot return money that was paid outside the gateway
         advice, actions = wait
-    elif debt == "overpayment" and _awaits_cancellation_refund(view):
-        advice = "Refund nothing yet, because Orderwright refunds the cancelled goods when nothing is left to ship."
-        actions = (Action(ActionName.SHOW_ORDER, view.order_id),)
     yield Item(
         kind=Kind.MONEY_OWED,
         key=key,
@@ -126,11 +119,6 @@ def _debt_item(view: OrderView, debt: Debt, total: int, cause: str, advice: str)
         amount=amount,
         debt=debt,
     )
-
-
-def _awaits_cancellation_refund(view: OrderView) -> bool:
-    """Return whether a worker will refund cancelled goods later. It would not deduct a refund that staff make now."""
-    return bool(view.order.cancelled) and has_credit(view) and view.has_unshipped_goods()
 
 
 def _failed_refunds(view: OrderView) -> Iterator[Item]:
@@ -151,7 +139,10 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
         if awaits_confirmation:
             yield _unconfirmed_refund(view, number, unpaid)
             continue
-        replaced = min(unpaid.amount, view.payment.replaced_refunds(unpaid.currency)[number])
+        if any(awaits_decision(view, job) for job in jobs.values()):
+            yield _possibly_repeated_refund(view, number, unpaid)
+            continue
+        replaced = min(unpaid.amount, failed_refunds.covered(view.payment, unpaid.currency)[number])
         amount = Money(amount=unpaid.amount - replaced, currency=unpaid.currency)
         cause = f"refund {number} failed ({codes[0]})"
         if replaced:
@@ -186,6 +177,22 @@ def _unconfirmed_refund(view: OrderView, number: int, amount: Money) -> Item:
         amount=amount,
         debt=number,
     )
+
+
+def _possibly_repeated_refund(view: OrderView, number: int, amount: Money) -> Item:
+    refund = view.payment.refunds[number]
+    problem = f"Refund {number} of {format_money(amount)} is not sent, because Orderwright has refunded as much for cancelled goods"
+    advice = "If both refunds are for the same goods, withdraw this one. Otherwise retry its failed step."
+    if refund.automatic:
+        problem = (
+            f"Refund {number} of {format_money(amount)} for cancelled goods is not sent, because an earlier refund by "
+            f"staff may have paid {format_money(view.money(refund.may_repeat))} of it"
+        )
+    if refund.may_repeat < amount.amount:
+        advice += " After a withdrawal, Orderwright refunds the difference."
+    item = _unconfirmed_refund(view, number, amount)
+    advice, actions = wait_for_payment(view) or (advice, item.actions)
+    return replace(item, problem=problem, action=advice, actions=actions)
 
 
 def wait_for_payment(view: OrderView) -> Advice | None:

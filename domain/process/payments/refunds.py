@@ -12,20 +12,32 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.id_encoding import decode_id
-from orderwright.domain.order import OrderPlaced
+from orderwright.domain.order import HoldReason, OrderPlaced, PlaceHold
+from orderwright.domain.payment import failed_refunds
 from orderwright.domain.payment.events import NO_KEY
+from orderwright.domain.payment.refund import most_refundable
 from orderwright.domain.personal import Note
-from orderwright.domain.process.core.context import Changes, Context, StepResult, on_payment
+from orderwright.domain.process.core.context import Changes, Context, StepResult, after, on_order, on_payment
 from orderwright.domain.process.core.events import OutsideRefundApproved
 from orderwright.domain.process.core.jobs import JobKey, Step
 from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
-from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments import repeated_refunds
+from orderwright.domain.process.payments.balance import (
+    balance,
+    gateway_account,
+    refund_limit,
+    refundable_for_shipped,
+    refundable_outside,
+    refunds_due,
+)
+from orderwright.domain.process.payments.capture_amounts import incurs_fees, paid_units, units_not_cancelled
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.returns import ReturnCredited
 from orderwright.domain.streams import fulfillment_id, fulfillment_number, process_stream
 from orderwright.domain.values import Money, Units, by_line, format_money
+
+_CANCEL_INSTEAD = "To refund goods that have not shipped, cancel them"
 
 
 def approve_refund(  # noqa: PLR0913 - one argument per refund field
@@ -44,22 +56,23 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
 ) -> Changes:
     """Approve a refund of `lines` (line number, quantity) and `shipping`, or of an `amount` in minor units.
 
-    If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
+    If none is given, refund all that was paid for shipped goods. Raises `CommandRefused` for an invalid request.
     What the gateway cannot cover becomes money owed to the outside payment. An `amount` applies to the gateway only.
     `deduction`, such as a return fee, is withheld from the price of the lines and shipping. `already_paid` is what
     the same request refunded before a restore. If that leaves nothing to refund, there are no events.
     """
     placed = view.placed
     is_itemized = bool(lines or shipping)
-    _refuse_if_replaced(view, everything=amount is None and not is_itemized)
+    is_by_amount = amount is not None
+    _refuse_if_replaced(view, everything=not (is_by_amount or is_itemized))
     if amount is not None:
         _validate_amount(placed, amount, is_itemized=is_itemized)
     units = _validate_units(view, placed, lines)
     shipping_amount = refundable_shipping(view) if shipping else 0
     owed = 0  # the part that an operator must refund outside the gateway
     if amount is None:
-        at_gateway = refund_limit(view)
-        elsewhere = non_gateway_refunds.refundable(view)
+        at_gateway = refund_limit(view) if shipping and _awaits_first_parcel(view) else refundable_for_shipped(view)
+        elsewhere = refundable_outside(view)
         if is_itemized:
             amount = price(view, units, shipping_amount) - deduction - already_paid
         else:
@@ -69,9 +82,13 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
             amount = at_gateway
     else:
         amount -= already_paid
+        at_gateway = _limit_of_amount(view, reason)
     if already_paid and amount + owed <= 0:
         return ()
-    _refuse_above_limit(view, amount)
+    excess = 0 if is_itemized else min(amount, _excess_to_return(view, reason))
+    may_repeat = _possible_repetition(view, amount - excess, reason) if is_by_amount else 0
+    if not owed:
+        _refuse_above_limit(view, amount, at_gateway)
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,
@@ -81,9 +98,12 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         units=units,
         shipping=shipping_amount,
         request_digest=request_digest,
+        excess=excess,
+        may_repeat=may_repeat,
     )
     if not owed:
-        return on_payment(view, command)
+        changes = on_payment(view, command)
+        return changes + _hold_unpaid_goods(view, changes, amount, now)
     remainder = OutsideRefundApproved(
         amount=Money(amount=owed, currency=placed.total.currency),
         refund=len(view.payment.refunds) + 1 if amount else 0,
@@ -98,6 +118,69 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     return (*gateway_part, (process_stream(view.order_id), (remainder,)))
 
 
+def approve_due_refunds(view: OrderView, now: datetime) -> Changes:
+    """Approve the automatic refunds of money that pays for no goods."""
+    refunds = [
+        payments.PromiseRefund(
+            amount=due,
+            reason=payments.RefundReason.NOT_SENT,
+            by="payment",
+            note="",
+            at=now,
+            excess=due.amount,
+            may_repeat=repeated_refunds.possibly_paid_by_staff(view, due),
+        )
+        for due in refunds_due(view)
+    ]
+    return on_payment(view, *refunds)
+
+
+def is_refunded_in_full(view: OrderView) -> bool:
+    """Return whether staff have refunded all that the customer has paid, and nothing is left to collect."""
+    gateway = gateway_account(view)
+    money = balance(view)
+    return gateway.reductions > 0 and gateway.held <= 0 and not (money.paid_elsewhere or money.due)
+
+
+def _hold_unpaid_goods(view: OrderView, refund: Changes, amount: int, now: datetime) -> Changes:
+    """Ask staff whether the goods still ship, if this refund returns the last of their money."""
+    concerns_unshipped = view.can_cancel() and not view.order.is_ending() and amount > refundable_for_shipped(view)
+    if not (concerns_unshipped and is_refunded_in_full(after(view, refund))):
+        return ()
+    return on_order(view, PlaceHold(reason=HoldReason.PAYMENT_REVIEW, note="refunded in full", by="payment", at=now))
+
+
+def _awaits_first_parcel(view: OrderView) -> bool:
+    """Return whether the order charges for shipping, but no paid parcel has included that charge yet."""
+    return incurs_fees(view.placed, units_not_cancelled(view)) and not incurs_fees(view.placed, paid_units(view))
+
+
+def _limit_of_amount(view: OrderView, reason: payments.RefundReason) -> int:
+    """Return the limit of a refund by amount. Goods that will still ship cannot be refunded as not sent."""
+    if reason is payments.RefundReason.NOT_SENT:
+        return min(refund_limit(view), refundable_for_shipped(view) + balance(view).to_refund)
+    return refund_limit(view)
+
+
+def _excess_to_return(view: OrderView, reason: payments.RefundReason) -> int:
+    """Return the money that a refund without goods returns before it lowers the price."""
+    money = balance(view)
+    return money.overpaid + (money.to_refund if reason is payments.RefundReason.NOT_SENT else 0)
+
+
+def _possible_repetition(view: OrderView, amount: int, reason: payments.RefundReason) -> int:
+    """Return the amount if a worker may have refunded it already. Refuse it if the reason leaves no doubt."""
+    if amount <= 0 or not repeated_refunds.is_paid_by_worker(view, amount, reason):
+        return 0
+    if reason is payments.RefundReason.NOT_SENT:
+        raise CommandRefused(
+            "Orderwright has already approved the refund for the cancelled goods; see the order's refunds. If this "
+            "refund is for something else, give another reason",
+            field="reason",
+        )
+    return amount
+
+
 def _validate_amount(placed: OrderPlaced, amount: int, *, is_itemized: bool) -> None:
     if is_itemized:
         raise CommandRefused(
@@ -109,14 +192,14 @@ def _validate_amount(placed: OrderPlaced, amount: int, *, is_itemized: bool) -> 
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
 
 
-def _refuse_above_limit(view: OrderView, amount: int) -> None:
+def _refuse_above_limit(view: OrderView, amount: int, limit: int) -> None:
     """Refuse an amount that the payment covers but the order does not allow. `PromiseRefund` refuses a higher one."""
-    limit = Money(amount=refund_limit(view), currency=view.placed.total.currency)
-    if limit.amount < amount <= view.payment.most_refundable(limit.currency):
+    if not amount and view.can_cancel() and refund_limit(view):
+        raise CommandRefused(f"there is nothing to refund for shipped goods. {_CANCEL_INSTEAD}", field="amount")
+    if limit < amount <= most_refundable(view.payment, view.placed.total.currency):
         raise CommandRefused(
-            f"cannot refund this amount: the maximum is {format_money(limit)}. Money that the customer already "
-            "got back cannot be refunded again. Money paid for unshipped goods is refunded only when you cancel "
-            "those goods",
+            f"cannot refund this amount: the maximum is {format_money(view.money(limit))}. Money that the customer "
+            f"already got back cannot be refunded again. {_CANCEL_INSTEAD}",
             field="amount",
         )
 
@@ -138,7 +221,7 @@ def _refuse_if_replaced(view: OrderView, *, everything: bool) -> None:
 
 def refundable_amount(view: OrderView) -> int:
     """Return the amount of a full refund in minor units, including the part that was paid outside the gateway."""
-    return view.payment.most_refundable() + non_gateway_refunds.refundable(view)
+    return refundable_for_shipped(view) + refundable_outside(view)
 
 
 def refundable_units(view: OrderView) -> Counter[int]:
@@ -162,8 +245,9 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
             raise CommandRefused(f"there is no line {line} in this order", field="lines")
         refundable = remaining[line]
         if quantity > refundable:
+            hint = f". {_CANCEL_INSTEAD}" if view.can_cancel() else ""
             raise CommandRefused(
-                f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund",
+                f"cannot refund {quantity} unit(s): order line {line} has {refundable} paid unit(s) left to refund{hint}",
                 field="lines",
             )
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
@@ -225,9 +309,14 @@ def begin_refund(view: OrderView, key: JobKey, context: Context) -> StepResult:
     number, parcel, share = view.payment.share_of(key.ordinal)
     receipt = view.payment.receipts[parcel]
     pending = view.payment.open
-    if not pending and share.state != "owed" and view.payment.replaced_refunds(share.amount.currency)[number]:
+    if not pending and share.state != "owed" and failed_refunds.covered(view.payment, share.amount.currency)[number]:
         return StepResult(
             failed=f"a lost dispute or a refund made at the provider counts toward refund {number}: settle or withdraw it"
+        )
+    if repeated_refunds.awaits_decision(view, (key.step, key.part, key.ordinal)):
+        return StepResult(
+            failed=f"refund {number} may repeat an earlier refund for the same cancelled goods. Retry this job only if "
+            "the two are unrelated; otherwise withdraw the refund"
         )
     changes = on_payment(view, payments.StartRefund(ordinal=key.ordinal, at=context.now))
     if share.state == "bounced":

@@ -25,7 +25,7 @@ from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
-from orderwright.domain.process.payments.balance import refunds_due
+from orderwright.domain.process.payments.refunds import approve_due_refunds
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.streams import fulfillment_id, payment_stream
@@ -356,7 +356,7 @@ def begin_void(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Give back unneeded money: a prepayment, the remainder of the authorization, or an unused checkout payment."""
     payment = view.payment
     if key.part == REFUND_APPROVAL:  # this job only approves the automatic refunds
-        return StepResult(changes=_approve_due_refunds(view, context))
+        return StepResult(changes=approve_due_refunds(view, context.now))
     if payment.prepaid_remainder():
         # The same job continues if an unused payment is to be voided next.
         return StepResult(changes=_refund_unshipped(view, context), again_after=timedelta(0))
@@ -388,16 +388,7 @@ def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     )
     stream = payment_stream(view.order_id)
     events = payments.DECIDER.decide_all([start, record], view.payment)
-    return ((stream, tuple(events)), *_approve_due_refunds(extend(view, stream, events), context))
-
-
-def _approve_due_refunds(view: OrderView, context: Context) -> Changes:
-    reason = payments.RefundReason.NOT_SENT
-    refunds = [
-        payments.PromiseRefund(amount=amount, reason=reason, by="payment", note="", at=context.now)
-        for amount in refunds_due(view)
-    ]
-    return on_payment(view, *refunds)
+    return ((stream, tuple(events)), *approve_due_refunds(extend(view, stream, events), context.now))
 
 
 def conclude_void(view: OrderView, key: JobKey, response: outside.Answer, context: Context) -> StepResult:

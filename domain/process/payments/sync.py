@@ -19,7 +19,7 @@ from orderwright.domain.payment.provider_comparison import differences
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.payment.surcharge import capture_without_call
 from orderwright.domain.process.core.context import Changes, Context, StepResult, on_order, on_payment
-from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, JobKey, Step
+from orderwright.domain.process.core.jobs import AUTHORIZATION, LIST_RECHECK, REFUND_APPROVAL, JobKey, Step
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import is_open, unexpected_response
 from orderwright.domain.process.core.processing_settings import Policy
@@ -74,6 +74,8 @@ def sync_first(view: OrderView, key: JobKey, context: Context) -> StepResult | N
     # text, because the payment may have changed during the hold.
     holds = view.order.holds_placed
     reason = f"before {key.step} {key.part}/{key.ordinal}" + (f", after hold {holds}" if holds else "")
+    if (key.step, key.part) == (Step.VOID, REFUND_APPROVAL):  # its key repeats if the last sync left nothing to refund
+        reason += f", after change {view.order.cancellations + len(view.order.edits)}"
     requested_at = view.payment.sync_requests.get(reason)
     if requested_at is not None and context.now - requested_at < MAX_SYNC_AGE:
         return None
@@ -160,7 +162,7 @@ def _needs_sync(view: OrderView, key: JobKey, context: Context) -> bool:  # noqa
             is_hold_timer = key.part != AUTHORIZATION
             return is_hold_timer and payment.declined is not None
         case Step.VOID:  # staff who cancel an order may also have voided, captured or refunded its payment
-            return bool(order.cancelled) and payment.remainder() > 0
+            return key.part == REFUND_APPROVAL or (bool(order.cancelled) and payment.remainder() > 0)
         case Step.CLOSE:  # each of these can leave an unused checkout payment, which must be returned
             return bool(order.cancelled or order.former_tokens or payment.decline_codes or order.edits)
         case Step.SURCHARGE:  # its first call is the authorization, whose amount depends on the money that is held

@@ -12,8 +12,7 @@ from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, after, on_order, on_payment
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments import non_gateway_refunds
-from orderwright.domain.process.payments.balance import balance, repaid
+from orderwright.domain.process.payments.balance import gateway_account, outside_account
 from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
 from orderwright.domain.streams import fulfillment_id
 from orderwright.domain.values import Money
@@ -69,10 +68,10 @@ def repaid_advance(before: OrderView, accepted: OrderView, due: Money) -> int:
     `before` and `accepted` are the order without and with the goods as a shipment. `due` is the amount to collect for
     them, which treats that money as still paid.
     """
-    non_gateway = non_gateway_refunds.repaid_unused(before) - non_gateway_refunds.repaid_unused(accepted)
+    non_gateway = outside_account(before).repaid_unused - outside_account(accepted).repaid_unused
     deducted_from_due = value_handed_over(accepted).amount - value_handed_over(before).amount - due.amount
-    money = balance(before)
-    paid_back = money.received - money.kept + repaid(before)  # by refunds and lost disputes, or manually
+    gateway = gateway_account(before)
+    paid_back = gateway.received - gateway.held  # by refunds and lost disputes, or manually
     return non_gateway + max(0, min(deducted_from_due, paid_back))
 
 

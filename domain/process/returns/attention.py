@@ -9,7 +9,7 @@ from orderwright.domain.event_summary_formatting import format_count, format_uni
 from orderwright.domain.outside_text import code_in_words
 from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.balance import balance, refunded_by_amount
 from orderwright.domain.process.returns import compensation_advice, earlier_refunds, eligibility
 from orderwright.domain.returns import ReturnStatus
 
@@ -24,7 +24,7 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
     lines = {line.number: line for line in view.placed.lines}
     refunded_units = earlier_refunds.refunded_by_line(view)
     # Refunds that name no goods, and what external refunds and lost disputes took back. They cover the first parcels.
-    money_back = earlier_refunds.refunded_by_amount(view) + balance(view).shortfall
+    money_back = refunded_by_amount(view) + balance(view).shortfall
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
     for number, parcel in parcels.items():
         claimable = eligibility.claimable_units(view, number)

@@ -17,8 +17,8 @@ from orderwright.domain.payment import RefundReason
 from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
-from orderwright.domain.process.payments import lost_refunds, non_gateway_refunds, refunds
-from orderwright.domain.process.payments.balance import refund_limit
+from orderwright.domain.process.payments import lost_refunds, refunds
+from orderwright.domain.process.payments.balance import refunded_at_provider, refunded_by_amount
 from orderwright.domain.process.returns import earlier_refunds
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
@@ -185,10 +185,10 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     external = 0  # deducted for refunds at the provider and lost disputes
     own = 0  # deducted for the shop's other refunds that named no goods
     if terms.earlier_refunds is EarlierRefunds.DEDUCT:
-        external = placed.round_down(min(due, earlier_refunds.refunded_at_provider(paid)))
-        own = placed.round_down(min(due - external, earlier_refunds.refunded_by_amount(paid)))
+        external = placed.round_down(min(due, refunded_at_provider(paid)))
+        own = placed.round_down(min(due - external, refunded_by_amount(paid)))
     elif already_paid := refunded_before_restore(paid, units, terms.request_id):
-        external = min(due, already_paid, earlier_refunds.refunded_at_provider(paid))
+        external = min(due, already_paid, refunded_at_provider(paid))
     return ReturnCredited(
         order_id=view.order_id,
         number=settled.number,
@@ -216,7 +216,7 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
             "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
             "off, settle without a refund"
         )
-    limit = refund_limit(paid) + non_gateway_refunds.refundable(paid)  # at the gateway, and paid elsewhere
+    limit = refunds.refundable_amount(paid)  # at the gateway, and paid elsewhere
     if credit.amount.amount > limit:
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(paid.money(limit))} of "

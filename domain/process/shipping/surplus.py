@@ -87,7 +87,10 @@ def cancelled_surplus(view: OrderView) -> UnitsByParcel:
 
 def reason_not_to_charge(view: OrderView) -> str:
     """Return why the gateway cannot charge for the cancelled surplus, or an empty string."""
-    is_credit_refunded = has_credit(view) and any(refund.automatic for refund in view.payment.refunds.values())
+    is_refunded = any(refund.automatic for refund in view.payment.refunds.values())
+    if is_refunded and view.payment.prepaid_remainder():
+        return _PREPAID
+    is_credit_refunded = has_credit(view) and is_refunded
     repaid_debts = view.process.settled  # what operators have paid the customer outside Orderwright
     is_amount_unknown = view.payment.external_captures or repaid_debts or is_credit_refunded
     return _UNKNOWN_AMOUNT if is_amount_unknown else ""

@@ -89,7 +89,7 @@ def test_a_backup_from_any_moment_of_a_split_order_leads_to_the_same_money_and_g
                 if not parcel.delivered:
                     shop.do(c.RecordDelivery("o1", parcel=number, outcome="delivered"))
         view = shop.view("o1")
-        assert (view.order.closed, balance(view).kept, shop.dead_letters()) == ("delivered", 4499, {}), head
+        assert (view.order.closed, balance(view).net_paid, shop.dead_letters()) == ("delivered", 4499, {}), head
         assert (shop.at_stripe(), shop.effects()) == before, head
 
 

@@ -207,4 +207,4 @@ def test_an_order_without_an_encryption_key_still_names_how_its_edit_was_paid(sh
     edit(shop, add=LID, paid_by="Cash")
     shop.do(c.CancelOrder("o1"))
     [owed] = [item for item in order_items(shop.view("o1")) if item.key.startswith("outside-")]
-    assert owed.problem.startswith("EUR 7.00 is owed to Cash")
+    assert owed.problem.startswith("EUR 7.00 is owed to the customer (paid by Cash)")

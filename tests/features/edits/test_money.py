@@ -248,26 +248,21 @@ def test_money_that_staff_have_refunded_covers_no_edit(open_shop):
         add_lid(shop)
 
 
-def hold_with_money_to_spare(open_shop, cups):
-    """Return a shop whose prepaid order is held and has had cups removed."""
-    shop = open_shop("prepaid")
-    shop.do(c.HoldOrder("o1"))
-    shop.do(c.EditOrder("o1", remove={1: cups}))
-    return shop
-
-
 def test_an_edit_never_charges_more_than_staff_approved(open_shop):
-    shop = hold_with_money_to_spare(open_shop, cups=1)
-    shop.stripe.post("refunds", {"payment_intent": shop.own, "amount": 300})
+    shop = open_shop()
+    shop.do(c.HoldOrder("o1"))
+    shop.do(c.EditOrder("o1", remove={1: 1}))
+    shop.stripe.post(f"payment_intents/{shop.own}/cancel")
     shop.handler.execute(SyncPayment("o1"), actor="staff")
     approved = shop.do(c.EditOrder("o1", add=LID, payment=shop.token("saved card"))).effect.surcharge
-    assert (approved.amount, outcome(shop), charges(shop)) == (366, "payment_changed", [TOTAL])
+    assert (approved.amount, outcome(shop), charges(shop)) == (366, "payment_changed", [0])
 
 
 def test_disputed_money_covers_no_edit(open_shop):
-    shop = hold_with_money_to_spare(open_shop, cups=3)
+    shop = open_shop("prepaid")
     shop.stripe.dispute(shop.own)
     shop.do(SyncPayment("o1"))
+    shop.do(c.EditOrder("o1", remove={1: 3}))
     with pytest.raises(CommandRefused, match="costs EUR 7.00 more"):
         add_lid(shop)
 
@@ -328,7 +323,7 @@ def test_an_operator_resolves_a_dead_lettered_payment_after_a_cancellation(open_
 
     shop.do(Resolve("o1"))
     view = shop.view("o1")
-    assert (view.order.closed, balance(view).kept, shop.differences()) == ("cancelled", 0, [])
+    assert (view.order.closed, balance(view).net_paid, shop.differences()) == ("cancelled", 0, [])
     assert sum(shop.amounts("authorizations")) == sum(shop.amounts("voids")) + sum(shop.amounts("refunds"))
 
 
@@ -414,7 +409,7 @@ def test_a_backup_from_any_moment_of_an_edit_charges_each_amount_once(open_shop,
             shop.release()
         view = shop.view("o1")
         assert (outcome(shop), charges(shop), shop.dead_letters()) == ("applied", before, {}), head
-        assert (balance(view).kept, bool(view.handed_over())) == (sum(before), ships), head
+        assert (balance(view).net_paid, bool(view.handed_over())) == (sum(before), ships), head
 
 
 def test_the_time_limit_for_a_checkout_does_not_apply_to_a_slow_capture(open_shop, monkeypatch):

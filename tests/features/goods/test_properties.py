@@ -16,7 +16,7 @@ from orderwright.domain.order import Order, editing
 from orderwright.domain.process import mark_shipped, scheduling
 from orderwright.domain.process.core import warehouse_selection
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import capture_amounts, non_gateway_refunds
+from orderwright.domain.process.payments import balance, capture_amounts
 from orderwright.domain.process.shipping import departures, goods_checks
 from orderwright.domain.process.stock import allocation, promise_dates, stock_losses
 from orderwright.infrastructure.gateways.easypost import objects, tracking
@@ -122,7 +122,7 @@ def ignore_cancellations(view, edit):
         (edits, "payment_must_wait", lambda _view: False, "early", 84),
         (edits, "_spare_money", lambda _view: 0, "amount: edit", 9),
         (capture_amounts, "_fee_bearing_lines", lambda placed: placed.lines, "overcharged", 3),
-        (non_gateway_refunds, "unused", lambda *_: 0, "amount: the customer", 23),
+        (balance.OutsideAccount, "debt", property(lambda account: account.approved), "amount: the customer", 23),
         (editing, "origins", lambda placed: {number: number for number in placed.lines_by_number()}, "edit", 1),
         (goods_checks, "_claims", lambda *_: [], "missing", 2014),
         (DismissItem, "decide", lambda *_: (), "advice", 0),

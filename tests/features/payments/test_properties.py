@@ -244,7 +244,7 @@ def test_a_refund_at_stripe_that_replaced_a_failed_refund_does_not_reduce_a_late
 @pytest.mark.parametrize(
     ("kind", "expected", "module", "attribute", "mutate"),
     [
-        ("automatic", "release", capture_amounts, "unapplied_surcharges", returns(0)),
+        ("automatic", "unlisted: deficit", capture_amounts, "unapplied_surcharges", returns(0)),
         ("manual", "authorization", sync, "_edit_tokens", returns(())),
     ],
 )

@@ -12,6 +12,7 @@ from orderwright.domain.order import HoldReason, Service, SettledElsewhere
 from orderwright.domain.process import Policy
 from orderwright.domain.process.attention.hold_descriptions import hold_advice, hold_cause
 from orderwright.domain.process.core.restore import RESUBMISSION_PERIOD
+from orderwright.domain.process.payments.balance import refund_limit
 from orderwright.infrastructure.gateways.offline_adapters import ManualLabelCarrier
 from tests.features.recovery.dead_letters import confirm
 from tests.kit.orders import CUPS, POT, eur
@@ -129,7 +130,7 @@ def test_a_lost_refund_is_recorded_and_a_new_one_gets_another_key(open_shop, has
     shop.do(c.RefundOrder("o1", amount=500))
     shop.restore(backup, after=timedelta(minutes=1))
     assert shop.recover() == {"o1": ("recorded", f"EUR 5.00 refunded ({shop.ledger('refunds')[0]['reference']})")}
-    assert (shop.view("o1").payment.most_refundable(), shop.items()) == (3999, [])
+    assert (refund_limit(shop.view("o1")), shop.items()) == (3999, [])
 
     shop.do(c.RefundOrder("o1", amount=500), key="another")
     assert (shop.amounts("refunds"), shop.repeated_keys(), shop.differences()) == ([500, 500], [], [])

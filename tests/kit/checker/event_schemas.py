@@ -497,6 +497,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
         "successor?": "nonblank",
     },
     "ShopConflictDetected": {**SHAPES["ShopConflictDetected"], "is_payment_in_doubt?": "flag"},
+    "Disputed": {**SHAPES["Disputed"], "payment?": "nonblank"},
     "RefundPromised": {**SHAPES["RefundPromised"], "request_digest?": "nonblank"},
     "PaymentKeysReserved": {
         **SHAPES["PaymentKeysReserved"],
@@ -531,6 +532,7 @@ SHAPES_2: dict[str, dict[str, Any]] = {
     "MessageRestored": _DECIDED_2,
 }
 SHAPES_3: dict[str, dict[str, Any]] = {
+    "RefundPromised": {**SHAPES_2["RefundPromised"], "excess": "amount", "may_repeat?": "count"},
     "FulfillmentCreated": {
         **SHAPES_2["FulfillmentCreated"],
         **dict.fromkeys(("own_service?", "buys_label?", "untracked?"), "flag"),

@@ -14,7 +14,9 @@ import pytest
 
 from tests.kit.fork_server import ForkServer
 from tests.kit.paths import ROOT
+from tests.kit.postgres.backups import execute
 from tests.kit.program import Program
+from tests.kit.waiting import await_that
 
 FIRST_RELEASE = "864e6a2"
 SECOND_RELEASE = "8a9f0ee"
@@ -72,6 +74,13 @@ def checkout_release(commit: str, folder: Path, environment: Mapping[str, str]) 
         if os.environ.get("CI") == "true":
             pytest.fail(f"{error}; run `git fetch --unshallow`")
         pytest.skip(str(error))
+
+
+def await_event(program, event, stream):
+    dsn = program.environment["DATABASE_URL"]
+    query = f"SELECT 1 FROM events WHERE type = '{event}' AND stream = '{stream}'"
+    history = "SELECT stream, string_agg(type, ' ' ORDER BY position) FROM events GROUP BY stream"
+    await_that(lambda: execute(dsn, query), lambda: execute(dsn, history), within_s=60)
 
 
 @cache

@@ -7,18 +7,11 @@ from tests.kit.postgres.backups import execute
 from tests.kit.program import Program, order_line
 from tests.kit.servers.stripe import SECRET_KEY
 from tests.kit.waiting import await_that
-from tests.system.upgrade.releases import RELEASE_0_3_0, checkout_release
+from tests.system.upgrade.releases import RELEASE_0_3_0, await_event, checkout_release
 
 GUIDE = Page("docs/operations/upgrade.md")
 EVENTS = "SELECT * FROM events ORDER BY position"
 EBOOK = {"sku": "EBOOK", "quantity": 1, "amount": 500, "digital": True}
-
-
-def await_event(program, event, stream):
-    dsn = program.environment["DATABASE_URL"]
-    query = f"SELECT 1 FROM events WHERE type = '{event}' AND stream = '{stream}'"
-    history = "SELECT stream, string_agg(type, ' ' ORDER BY position) FROM events GROUP BY stream"
-    await_that(lambda: execute(dsn, query), lambda: execute(dsn, history), within_s=60)
 
 
 def book_two_transfers_twice(old):

@@ -96,7 +96,7 @@ def test_a_cancellation_owes_the_gift_card_until_it_is_settled(operator):
     operator.place(settled=GIFT_CARD)
     assert "reduce the total by EUR 19.99, owe EUR 10.01" in operator.run("orders cancel o1 --line 2:1").stderr
     operator.work()
-    assert "EUR 10.01 is owed to Gift card" in operator.run("orders show o1").stdout
+    assert "EUR 10.01 is owed to the customer (paid by Gift card)" in operator.run("orders show o1").stdout
     [first] = operator.items()
     operator.run(f"attention dismiss o1 {first.key} --reason no", code=3)
     assert "settle EUR 10.01" in operator.run(first.command).stderr

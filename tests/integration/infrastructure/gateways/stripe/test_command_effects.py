@@ -71,10 +71,10 @@ def test_cancelling_refunds_what_is_still_kept(shop, checkout, action, amount, e
     assert shop.kept() == 0
 
 
-def test_a_partial_cancellation_is_refunded_after_the_rest_ships(shop):
+def test_a_partial_cancellation_is_refunded_at_once(shop):
     shop.submit(shop.paid(**AUTOMATIC))
-    assert effect(shop, CancelOrder, lines={2: 1}) == "refund EUR 30.00 after the rest has shipped"
-    assert shop.kept() == TOTAL
+    assert effect(shop, CancelOrder, lines={2: 1}) == "refund EUR 30.00"
+    assert shop.kept() == 1499
     assert effect(shop, ShipParcel) == "use EUR 14.99 already paid"
     assert shop.kept() == 1499
 

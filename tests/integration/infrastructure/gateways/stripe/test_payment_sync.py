@@ -21,7 +21,7 @@ from orderwright.application.returns.lost_and_damaged_parcels import ResolveParc
 from orderwright.application.shipping.commands import ShipParcel
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
-from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.process.payments.balance import balance, gateway_account, refund_limit
 from orderwright.domain.process.payments.money_owed import money_owed
 from tests.kit.shop.stripe_order import AUTOMATIC, CUPS_AND_SHIPPING, TOTAL, OneOrder, cancel, capture, refund
 
@@ -143,11 +143,12 @@ def test_collect_charges_only_the_difference_and_a_refund_covers_both_payments(s
     assert shop.kept() == 0
 
 
-def test_credit_for_unshipped_goods_cannot_be_refunded(shop):
+def test_credit_for_unshipped_goods_can_be_refunded(shop):
     capture(shop.account, shop.submit(shop.paid()))
     shop.notify()
-    with pytest.raises(CommandRefused, match="only when you cancel those goods"):
-        shop.do(RefundOrder, amount=1)
+    shop.do(RefundOrder, amount=1)
+    shop.ship()
+    assert shop.kept() == TOTAL - 1
 
 
 def test_external_refunds_on_an_earlier_payment_count_until_they_fail(shop):
@@ -164,7 +165,7 @@ def test_external_refunds_on_an_earlier_payment_count_until_they_fail(shop):
     assert shop.kept() == 0
     shop.account.set_status(external, "failed")
     shop.do(SyncPayment)
-    assert shop.kept() == shop.view("o1").payment.most_refundable() == 500
+    assert shop.kept() == refund_limit(shop.view("o1")) == 500
 
 
 @pytest.mark.parametrize("way_out", ["cancel", "pay again"])
@@ -219,15 +220,6 @@ def test_a_refund_between_two_parcels_returns_an_overpayment_first(shop, overpai
     shop.do(RefundOrder, amount=refunded)
     shop.do(CancelOrder)
     assert shop.kept() == CUPS_AND_SHIPPING - goodwill
-
-
-def test_cancelled_goods_that_staff_refunded_before_any_shipment_are_not_refunded_again(shop):
-    capture(shop.account, shop.submit(shop.paid()))
-    shop.notify()
-    shop.do(CancelOrder, lines={2: 1})
-    shop.do(RefundOrder, amount=balance(shop.view("o1")).overpaid)
-    shop.ship()
-    assert shop.kept() == CUPS_AND_SHIPPING
 
 
 @pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
@@ -308,7 +300,7 @@ def test_a_cancelled_order_is_not_refunded_after_a_prevented_dispute_returned_th
     shop.notify()
     shop.do(CancelOrder)
     assert not shop.world.requests(RefundPayment)
-    assert balance(shop.view("o1")).kept == 0
+    assert gateway_account(shop.view("o1")).held == 0
 
 
 @pytest.mark.parametrize("listing", ["never", "at once", "later"])
@@ -323,11 +315,11 @@ def test_a_resolved_dispute_counts_once_whether_or_not_stripe_lists_a_refund(sho
     shop.notify()
     shop.do(SyncPayment)
     view = shop.view("o1")
-    assert balance(view).kept == TOTAL - amount
+    assert balance(view).net_paid == TOTAL - amount
     assert shop.event_types("o1").count("DisputeDecided") == 1 + (listing == "later")
     shop.do(CancelOrder)
     assert sum(request.amount.amount for request, _ in shop.world.requests(RefundPayment)) == TOTAL - amount
-    assert balance(shop.view("o1")).kept == 0
+    assert gateway_account(shop.view("o1")).held == 0
 
 
 @pytest.mark.parametrize(("age_minutes", "amount", "missing"), [(1, 500, 500), (60, 500, 1000), (1, 300, 800)])
@@ -426,12 +418,11 @@ def test_a_preorders_checkout_is_verified_early_only_if_the_gateway_can_sync(sho
     assert not shop.picking()
 
 
-def test_staff_are_not_advised_to_refund_cancelled_goods_that_a_worker_will_refund(shop):
+def test_credit_for_cancelled_goods_is_refunded_between_two_parcels(shop):
     capture(shop.account, shop.submit(shop.paid()))
     shop.notify()
     shop.do(ShipParcel, lines={2: 1})
     shop.do(CancelOrder, lines={1: 1})
-    [item] = money_owed(shop.view("o1"))
-    assert item.action.startswith("Refund nothing yet")
+    assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - 334, [])
     shop.ship()
-    assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - item.amount.amount, [])
+    assert (shop.kept(), money_owed(shop.view("o1"))) == (TOTAL - 334, [])

@@ -1,0 +1,284 @@
+"""Money that the shop holds can be refunded at any time, and nothing is refunded twice."""
+
+from contextlib import closing, suppress
+from itertools import permutations
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright import commands as c
+from orderwright.application.payments.commands import SyncPayment
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order.events import SettledElsewhere
+from orderwright.domain.process.attention.order_problems import order_items
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.values import OrderLine
+from tests.kit.orders import eur
+from tests.kit.shop.shop import STAFF_SHIP, Shop
+
+PRICES = {"cup": 6000, "pot": 3000, "lid": 2000}
+SHIPPING = 490
+TOTAL = 11_490
+CANCEL_POT = c.CancelOrder("o1", lines={2: 1})
+
+
+@pytest.fixture
+def shop():
+    with closing(
+        Shop.with_backups(replace(STAFF_SHIP, paid_before=("pi_",), sync_payments=True), drop_offs=True)
+    ) as shop:
+        shop.fill(cup=5)
+        yield shop
+
+
+def submit(shop, kind="prepaid", *, gift_card=0, digital=""):
+    """Order a cup, which is in stock, and a pot and a lid, which are not. Return the payment."""
+    lines = tuple(
+        OrderLine(number=number, sku=sku, quantity=1, amount=amount, digital=sku == digital)
+        for number, (sku, amount) in enumerate(PRICES.items(), 1)
+    )
+    token = shop.token(kind, TOTAL - gift_card) if gift_card < TOTAL else ""
+    settled = (SettledElsewhere(by="Gift card", amount=gift_card),) if gift_card else ()
+    shop.submit(lines=lines, shipping=eur(SHIPPING), total=eur(TOTAL), payment_token=token, settled=settled)
+    return token
+
+
+def refunds(shop):
+    return sorted(refund["amount"] for refund in shop.stripe.all("refund") if refund["status"] != "failed")
+
+
+def finish(shop):
+    """Ship the rest, and return what the shop keeps at Stripe."""
+    shop.ship()
+    shop.fill(pot=5, lid=5)
+    shop.ship()
+    money = balance(shop.view("o1"))
+    received = sum(shop.at_stripe()[0])
+    assert shop.view("o1").order.closed
+    assert (money.received, money.refunded, money.due) == (received, sum(refunds(shop)), 0)
+    return received - sum(refunds(shop))
+
+
+def refund_at_stripe(shop, payment, amount):
+    return shop.stripe.post("refunds", {"payment_intent": payment, "amount": amount})["id"]
+
+
+def recommended(shop):
+    return [item.actions[0].name for item in order_items(shop.view("o1"))]
+
+
+@pytest.mark.parametrize("reduction", [CANCEL_POT, c.EditOrder("o1", remove={2: 1})], ids=["cancellation", "edit"])
+@pytest.mark.parametrize("is_held", [False, True])
+def test_a_reduction_is_refunded_while_other_goods_wait(shop, reduction, is_held):
+    submit(shop)
+    if is_held:
+        shop.do(c.HoldOrder("o1"))
+    effect = shop.do(reduction).effect
+    assert (effect.refunded, effect.refund_condition) == (eur(3000), "")
+    assert refunds(shop) == [3000]
+    if is_held:
+        shop.release()
+    assert finish(shop) == TOTAL - 3000
+    assert shop.items() == []
+
+
+def test_each_cancellation_gets_its_own_refund(shop):
+    submit(shop)
+    shop.do(CANCEL_POT)
+    assert shop.do(c.CancelOrder("o1", lines={3: 1})).effect.refunded == eur(2000)
+    assert shop.do(c.CancelOrder("o1")).effect.refunded == eur(6490)
+    assert refunds(shop) == [2000, 3000, 6490]
+
+
+def test_staff_cannot_refund_cancelled_goods_again(shop):
+    submit(shop)
+    shop.ship()
+    shop.do(CANCEL_POT)
+    with pytest.raises(CommandRefused, match="already approved the refund for the cancelled goods"):
+        shop.do(c.RefundOrder("o1", amount=3000, reason="not_sent"))
+    assert finish(shop) == TOTAL - 3000
+
+
+@pytest.mark.parametrize("reason", ["not_sent", "goodwill"])
+@pytest.mark.parametrize("sequence", list(permutations(["ship", "cancel", "refund", "work"])), ids="-".join)
+def test_cancelled_goods_are_refunded_once_in_any_sequence(shop, sequence, reason):
+    submit(shop)
+    commands = {
+        "ship": c.ShipParcel("o1", parcel=1, tracking="T1"),
+        "cancel": CANCEL_POT,
+        "refund": c.RefundOrder("o1", amount=3000, reason=reason),
+    }
+    for step in sequence:
+        if step == "work":
+            shop.work()
+        else:
+            with suppress(CommandRefused):
+                shop.handler.execute(commands[step], actor="staff")
+    shop.work()
+    assert sum(refunds(shop)) == 3000
+    if "refund-2" in shop.items():
+        shop.do(c.WithdrawRefund("o1", number=2))
+    shop.do(c.CancelOrder("o1", lines={3: 1}))
+    assert sum(refunds(shop)) == 5000
+    assert shop.items() == []
+
+
+def test_the_difference_is_refunded_once_staff_confirm_that_they_paid_a_part(shop):
+    submit(shop)
+    shop.ship()
+    shop.do(c.RefundOrder("o1", amount=1000, reason="not_sent"))
+    shop.do(CANCEL_POT)
+    [item] = order_items(shop.view("o1"))
+    assert "may have paid EUR 10.00" in item.problem
+    assert refunds(shop) == [1000]
+    shop.do(c.WithdrawRefund("o1", number=2))
+    assert refunds(shop) == [1000, 2000]
+    assert shop.take_back("o1", {1: 1}).refunded == eur(6000)
+
+
+def test_an_unreported_refund_at_stripe_counts_toward_each_cancellation(shop):
+    payment = submit(shop)
+    refund_at_stripe(shop, payment, 3000)
+    shop.do(CANCEL_POT)
+    refund_at_stripe(shop, payment, 2000)
+    shop.do(c.CancelOrder("o1", lines={3: 1}))
+    assert refunds(shop) == [2000, 3000]
+
+
+def test_a_worker_repeats_a_failed_refund_at_stripe_for_cancelled_goods_and_staff_do_not(shop):
+    refund = refund_at_stripe(shop, submit(shop), 3000)
+    shop.do(CANCEL_POT)
+    shop.release()
+    shop.stripe.set_status(refund, "failed")
+    shop.do(SyncPayment("o1"))
+    assert refunds(shop) == [3000]
+    assert shop.items() == []
+
+
+@pytest.mark.parametrize(("terms", "amount"), [({"amount": 500}, 500), ({"shipping": True}, SHIPPING)])
+def test_an_order_ships_after_a_refund_before_its_first_parcel(shop, terms, amount):
+    submit(shop)
+    shop.do(c.RefundOrder("o1", **terms))
+    assert refunds(shop) == [amount]
+    assert finish(shop) == TOTAL - amount
+    assert shop.items() == []
+    assert shop.do(c.RefundOrder("o1")).effect.refunded == eur(TOTAL - amount)
+    assert sum(refunds(shop)) == TOTAL
+
+
+def test_a_goodwill_refund_does_not_cover_goods_that_are_cancelled_later(shop):
+    submit(shop)
+    shop.do(c.RefundOrder("o1", amount=500))
+    shop.do(CANCEL_POT)
+    assert refunds(shop) == [500, 3000]
+    shop.do(c.CancelOrder("o1"))
+    assert finish(shop) == 0
+    assert shop.items() == []
+
+
+@pytest.mark.parametrize("gift_card", [0, TOTAL])
+def test_refunded_shipping_is_not_refunded_again_when_only_a_download_remains(shop, gift_card):
+    submit(shop, digital="lid", gift_card=gift_card)
+    shop.do(c.RefundOrder("o1", shipping=True))
+    effect = shop.do(c.CancelOrder("o1")).effect
+    money = balance(shop.view("o1"))
+    assert money.net_paid - money.owed == 2000
+    assert (effect.refunded or effect.owed) == eur(9000)
+
+
+def test_a_full_refund_of_the_shipped_goods_does_not_repeat_the_shipping(shop):
+    submit(shop)
+    shop.do(c.RefundOrder("o1", shipping=True))
+    shop.ship()
+    assert shop.do(c.RefundOrder("o1")).effect.refunded == eur(6000)
+
+
+@pytest.mark.parametrize("terms", [{}, {"lines": {2: 1}}, {"amount": 3000, "reason": "not_sent"}])
+def test_goods_that_will_ship_are_refunded_only_by_cancelling_them(shop, terms):
+    submit(shop)
+    with pytest.raises(CommandRefused, match="cancel them"):
+        shop.do(c.RefundOrder("o1", **terms))
+
+
+def test_a_refund_of_the_whole_payment_holds_the_unshipped_goods(shop):
+    submit(shop)
+    shop.do(c.RefundOrder("o1", amount=TOTAL))
+    assert recommended(shop) == ["cancel_order"]
+    shop.do(c.CancelOrder("o1"))
+    assert refunds(shop) == [TOTAL]
+    assert shop.items() == []
+
+
+@pytest.mark.parametrize(("amount", "action"), [(500, "release_hold"), (2000, "cancel_order")])
+def test_only_a_refund_at_stripe_that_can_be_for_goods_recommends_a_cancellation(shop, amount, action):
+    refund_at_stripe(shop, submit(shop), amount)
+    shop.do(SyncPayment("o1"))
+    assert recommended(shop) == [action]
+
+
+def test_the_rest_is_cancelled_after_staff_refund_the_shipped_goods_for_a_fraud_warning(shop):
+    payment = submit(shop)
+    shop.ship()
+    shop.stripe.flag(payment, "early_fraud_warning")
+    shop.do(SyncPayment("o1"))
+    shop.do(c.RefundOrder("o1"))
+    assert refunds(shop) == [6490]
+    assert recommended(shop)[-1] == "cancel_order"
+    shop.do(c.CancelOrder("o1"))
+    assert finish(shop) == 0
+
+
+def test_an_edit_cannot_use_money_that_was_refunded(shop):
+    submit(shop)
+    shop.do(CANCEL_POT)
+    edit = c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=700)], payment=shop.token("prepaid", 700))
+    assert shop.do(edit).effect.surcharge == eur(700)
+    assert finish(shop) == TOTAL - 3000 + 700
+
+
+def test_the_authorization_pays_for_goods_that_are_added_after_the_credit_was_refunded(shop):
+    submit(shop, "checkout")
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="pot", quantity=1, amount=9000)], payment=shop.token("prepaid", 9000)))
+    shop.do(c.CancelOrder("o1", lines={2: 1, 3: 1, 4: 1}))
+    assert refunds(shop) == [9000 - 6490]
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=5000)]))
+    assert finish(shop) == 6490 + 5000
+
+
+def test_a_refund_avoids_the_payment_that_was_lost_in_a_dispute(shop):
+    first = submit(shop)
+    second = shop.token("prepaid", 2000)
+    shop.do(c.EditOrder("o1", add=[c.NewLine(sku="cup", quantity=1, amount=2000)], payment=second))
+    shop.stripe.set_status(shop.stripe.dispute(second), "lost")
+    shop.do(c.CancelOrder("o1"))
+    assert [(refund["payment_intent"], refund["amount"]) for refund in shop.stripe.all("refund")] == [(first, TOTAL)]
+    assert shop.items() == []
+
+
+def test_the_refund_of_a_return_does_not_hide_an_overpayment(shop):
+    shop.fill(pot=1)
+    shop.submit(payment_token=shop.token("prepaid", 4499 + 600))
+    shop.release()
+    shop.ship()
+    shop.take_back("o1", {2: 1})
+    assert shop.items() == ["overpayment-600"]
+
+
+def test_a_cancellation_frees_the_gateway_first_and_then_the_gift_card(shop):
+    submit(shop, gift_card=TOTAL - 1000)
+    shop.do(CANCEL_POT)
+    money = balance(shop.view("o1"))
+    assert (money.paid, money.refunded, money.owed, money.goods) == (TOTAL, 1000, 2000, TOTAL - 3000)
+    shop.do(c.SettleMoneyOwed("o1", item="outside-2000", note="credited"))
+    money = balance(shop.view("o1"))
+    assert (money.net_paid, money.owed) == (money.goods, 0)
+
+
+def test_a_cancellation_that_is_repeated_after_a_restore_refunds_nothing_more(shop):
+    submit(shop)
+    backup = shop.back_up()
+    shop.do(CANCEL_POT)
+    shop.restore(backup)
+    shop.do(CANCEL_POT)
+    shop.release()
+    assert finish(shop) == TOTAL - 3000
