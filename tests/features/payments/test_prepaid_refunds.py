@@ -219,7 +219,7 @@ def test_only_a_refund_at_stripe_that_can_be_for_goods_recommends_a_cancellation
 def test_the_rest_is_cancelled_after_staff_refund_the_shipped_goods_for_a_fraud_warning(shop):
     payment = submit(shop)
     shop.ship()
-    shop.stripe.flag(payment, "early_fraud_warning")
+    shop.stripe.flag(payment, "fraud_warning")
     shop.do(SyncPayment("o1"))
     shop.do(c.RefundOrder("o1"))
     assert refunds(shop) == [6490]
