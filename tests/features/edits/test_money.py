@@ -255,7 +255,7 @@ def test_an_edit_never_charges_more_than_staff_approved(open_shop):
     shop.stripe.post(f"payment_intents/{shop.own}/cancel")
     shop.handler.execute(SyncPayment("o1"), actor="staff")
     approved = shop.do(c.EditOrder("o1", add=LID, payment=shop.token("saved card"))).effect.surcharge
-    assert (approved.amount, outcome(shop), charges(shop)) == (366, "payment_changed", [0])
+    assert (approved.amount, outcome(shop), charges(shop)) == (366, "payment_changed", [])
 
 
 def test_disputed_money_covers_no_edit(open_shop):

@@ -35,7 +35,12 @@ def test_a_deferred_refund_is_paid_once(empty_database, simulator, stripe_accoun
     run(old, "migrate up")
     run(old, "stock receive MAIN CUP 3 --delivery D-1")
     for number, payment in payments.items():
-        assert old.call("submit", "-", stdin=order_line(number, lines=LINES, payment={"token": payment})).code == 0
+        assert (
+            old.call(
+                "submit", "-", stdin=order_line(number, lines=LINES, total=11_000, payment={"token": payment})
+            ).code
+            == 0
+        )
     with old.running("worker") as worker:
         for number in payments:
             await_event(old, "Captured", f"payment-A-{number}")
