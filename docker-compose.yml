@@ -126,9 +126,11 @@ services:
     <<: *role
     command: [shop-sync]
 
-  # Fake external services. Unused when GATEWAY_URL points to your own.
+  # Fake external services. Set SIMULATORS=0 once GATEWAY_URL or the settings file replaces all of them.
   simulator:
     <<: *orderwright
+    deploy:
+      replicas: ${SIMULATORS:-1}
     command: [simulator, --host, 0.0.0.0, --exposed, --port, "8077"]
     environment:
       ORDERWRIGHT_LOG_LEVEL: ${LOG_LEVEL:-info}

@@ -1,11 +1,11 @@
 """Locale-aware formatting of amounts and dates for emails and the customer's page."""
 
 from contextlib import suppress
-from datetime import date, datetime
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 
 from babel import Locale, UnknownLocaleError
-from babel.dates import format_date
+from babel.dates import format_date, format_time
 from babel.numbers import get_currency_precision, parse_pattern
 
 from orderwright.domain.currencies import EXPONENTS
@@ -39,3 +39,9 @@ def format_long_date(timestamp: str | date, locale_: Locale) -> str:
     return format_date(
         datetime.fromisoformat(timestamp) if isinstance(timestamp, str) else timestamp, "long", locale=locale_
     )
+
+
+def format_deadline(moment: datetime, locale_: Locale) -> str:
+    """Format a time with its date and its offset from UTC, because the reader may be in another time zone."""
+    time = format_time(moment, "short", locale=locale_)
+    return f"{format_long_date(moment, locale_)}, {time} ({timezone(moment.utcoffset() or timedelta(0))})"

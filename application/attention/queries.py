@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from orderwright.application.breakers.model import State
 from orderwright.application.breakers.operator_actions import BreakerControl, BreakerView
 from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.payments.payment_link import payment_link
 from orderwright.application.ports.health_queries import Stall
 from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.query_interface import AttentionRow, ProjectionStatus, ReadModels
@@ -24,7 +25,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.event_summary_formatting import format_time
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.process.attention.order_problems import order_items
-from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Kind
+from orderwright.domain.process.core.attention_item import NEEDS_PERSONAL_DATA, Action, ActionName, Condition, Kind
 from orderwright.domain.process.stock.attention import unknown_sku_item
 from orderwright.domain.streams import order_stream, warehouse_and_sku
 from orderwright.domain.values import Money
@@ -72,6 +73,7 @@ class AttentionQuery:
     suppliers: Mapping[str, str]  # by SKU, a warehouse without tracked stock that supplies it
     store: EventReader
     is_erased: Callable[[str], bool]  # takes the owner of an order's personal data
+    payment_url: str = ""
 
     def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
         """Return `limit` items, newest first. The first page also starts with all breakers.
@@ -85,7 +87,8 @@ class AttentionQuery:
             rows += [row for row in self.overdue().items(self.models) if not cursor or _sort_key(row) < cursor]
             rows.sort(key=_sort_key, reverse=True)
         breakers = self._breaker_items() if not after and kind in {None, Kind.BREAKER} else ()
-        items = [*breakers, *(_item(self._with_possible_actions(row), stall, self.suppliers) for row in rows[:limit])]
+        completed = [self._with_payment_link(self._with_possible_actions(row)) for row in rows[:limit]]
+        items = [*breakers, *(_item(row, stall, self.suppliers) for row in completed)]
         return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
 
     def counts(self) -> dict[Kind, int]:
@@ -119,6 +122,14 @@ class AttentionQuery:
                 return row._replace(action=item.action, actions=item.actions, command=item.command)
         show = Action(ActionName.SHOW_ORDER, row.order_id)  # the projector has yet to remove the row
         return row._replace(action="Check whether it is resolved.", actions=(show,), command=show.command)
+
+    def _with_payment_link(self, row: AttentionRow) -> AttentionRow:
+        """Add the link that staff can send to a customer. It depends on a setting, so the row does not store it."""
+        due = next((action.amount for action in row.actions if action.when is Condition.PAID_ELSEWHERE), None)
+        if due is None or not self.payment_url:
+            return row
+        link = payment_link(self.payment_url, row.order_id, due)
+        return row._replace(action=f"{row.action} The customer can pay at {link}")
 
     def _tripped_or_forced(self) -> list[BreakerView]:
         return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]

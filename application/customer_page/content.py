@@ -1,20 +1,24 @@
 """Select what a customer may see of an order.
 
-Templates get only these values, so they cannot reveal a hold, a risk result, a cancellation reason or a note. All units
-that wait for anything but stock form one group, whether or not they are allocated to a parcel.
+Templates get only these values, so they cannot reveal a risk result, a cancellation reason, a note, a decline code, or
+any hold but that for a declined payment. All units that wait for anything but stock form one group, whether or not they
+are allocated to a parcel.
 """
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
+from typing import Literal
 
+from orderwright.application.payments.payment_link import payment_link
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.prices import Totals, kept_units, priced_items, totals
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.core.manual_responses import MANUAL
+from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.values import Money, Units, by_line, subtract_units
@@ -58,6 +62,16 @@ class CustomerReturn:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class AwaitedPayment:
+    """The payment that a declined order waits for. A gift has no `amount`, and no `url`, which would reveal it."""
+
+    cause: Literal["declined", "expired"]
+    amount: Money | None
+    deadline: datetime | None
+    url: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class OrderContent:
     """An order without personal data.
 
@@ -79,6 +93,7 @@ class OrderContent:
     refund_pending: Money
     totals: Totals | None = None
     return_days: int = 0
+    payment: AwaitedPayment | None = None
 
     def money(self, amount: int) -> Money:
         return Money(amount=amount, currency=self.refunded.currency)
@@ -93,6 +108,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
     tracking_url: Callable[[str, str], str],
     is_gift: bool,
     return_days: int,
+    payment_url: str,
 ) -> OrderContent:
     """Describe an order. `refunded` is what the gateway has paid back, and `expected_on` has dates by line number.
 
@@ -148,6 +164,7 @@ def order_content(  # noqa: PLR0913 - the facts that the events lack
         refund_pending=Money(amount=owed, currency=currency),
         totals=totals(placed, order.cancelled) if shows_prices else None,
         return_days=return_days if has_goods else 0,
+        payment=_awaited_payment(view, payment_url, is_gift=is_gift),
     )
 
 
@@ -168,6 +185,18 @@ def items(
         )
         for item in priced_items(view.placed, units_of(view, +quantities), after)
     ]
+
+
+def _awaited_payment(view: OrderView, payment_url: str, *, is_gift: bool) -> AwaitedPayment | None:
+    due = due_from_customer(view)
+    if due is None:
+        return None
+    return AwaitedPayment(
+        cause="expired" if due.has_expired else "declined",
+        amount=None if is_gift else due.amount,
+        deadline=due.deadline,
+        url="" if is_gift else payment_link(payment_url, view.order_id, due.amount),
+    )
 
 
 def _is_visible(parcel: Fulfillment) -> bool:

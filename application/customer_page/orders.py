@@ -112,6 +112,7 @@ class CustomerOrders:
             tracking_url=self.tracking_url,
             is_gift=bool(order.person.gift_message),
             return_days=self.handler.policy.return_window.days,
+            payment_url=self.settings.payment_url,
         )
 
     def is_locked(self, order: OpenedOrder) -> bool:

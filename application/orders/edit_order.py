@@ -10,7 +10,7 @@ from orderwright.application.commands.command import CommandContext, OrderComman
 from orderwright.application.commands.result import AddedLine, Effect, OrderChanged, TooLate
 from orderwright.application.commands.validation import Lines, checked_lines, positive
 from orderwright.application.payments.money_effects import money_or_none, refund_condition
-from orderwright.application.payments.payment_tokens import stored_token
+from orderwright.application.payments.payment_tokens import require_gateway, stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.application.submission.order_update_validation import parse_label, parse_text
 from orderwright.application.submission.schema import MAX_AMOUNT, MAX_LINES, MAX_QUANTITY, MAX_WEIGHT
@@ -235,11 +235,13 @@ class EditOrder(OrderCommand):
             raise CommandRefused("the order's payment covers this edit, so omit the second payment", field="payment")
         if edit.due and not has_second_payment:
             due = format_money(Money(amount=edit.due, currency=total.currency))
+            charge = "give a payment token for that amount or " if context.policy.has_gateway else ""
             raise CommandRefused(
-                f"the edit costs {due} more than the customer has approved; give a payment token for that amount "
-                "or say how the shop has collected it",
+                f"the edit costs {due} more than the customer has approved; {charge}say how the shop has collected it",
                 field="payment",
             )
+        if edit.token:
+            require_gateway(context, field="payment")
         is_checkout_payment = edit.token.startswith(context.policy.paid_before)
         if is_checkout_payment and edit.token in (*view.order.payment_tokens(), *view.payment.references()):
             raise CommandRefused("the order already uses this checkout payment; create a new one", field="payment")

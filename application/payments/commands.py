@@ -14,7 +14,7 @@ from orderwright.application.commands.command import (
 )
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.commands.validation import Lines, checked_lines, one_of, positive
-from orderwright.application.payments.payment_tokens import require_token, stored_token
+from orderwright.application.payments.payment_tokens import require_gateway, require_token, stored_token
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -23,18 +23,19 @@ from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.core.context import Changes, on_order, on_payment
 from orderwright.domain.process.payments import lost_refunds, refunds, unpaid_parcels
+from orderwright.domain.process.payments.amount_due import due_before_shipping, record_payment
 from orderwright.domain.process.payments.balance import refundable_for_shipped
-from orderwright.domain.process.payments.capture_amounts import parcel_value, value_handed_over
+from orderwright.domain.process.payments.capture_amounts import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.process.payments.repeated_refunds import awaits_decision
 from orderwright.domain.process.payments.sync import is_explained
 from orderwright.domain.process.shipping.surplus import accept_cancelled, cancelled_surplus
-from orderwright.domain.values import Money, by_line
+from orderwright.domain.values import Money, by_line, format_money
 
 _UNKNOWN_CODE = "bounced"  # the failure code if the caller gives none; it matches any recorded code
 
 
 class Collection(StrEnum):
-    """How to resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount."""
+    """How to resolve a failed payment: charge again, record a payment made elsewhere, or write off the amount."""
 
     AGAIN = "again"
     ELSEWHERE = "elsewhere"
@@ -240,6 +241,7 @@ class ChangePaymentToken(OrderCommand):
         return {"token": parse_token(self.token)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        require_gateway(context, field="token")
         is_unpaid = bool(unpaid_parcels.unpaid_parcel_numbers(view))
         token = stored_token(self.token, view, context)
         changes = on_order(
@@ -259,26 +261,88 @@ class ChangePaymentToken(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class CollectPayment(OrderCommand):
-    """Resolve unpaid shipped parcels: charge again, record a payment made elsewhere, or write off the amount.
+    """Resolve a failed payment: charge again, record a payment made elsewhere, or write off the amount.
 
-    If no payment has failed, this applies to the goods that shipped after their cancellation.
+    This applies to the parcels that shipped unpaid, or else to the goods that shipped after their cancellation. For an
+    order that is on hold after a declined payment, `elsewhere` records the whole amount due, and the order then ships
+    without a charge. That requires `amount` if any of the order's goods have shipped unpaid.
 
     Args:
         order_id: The shop's order ID.
         how: How to resolve the unpaid amount.
+        amount: What the customer paid elsewhere, in minor units. The command is refused if another amount is due.
         note: An explanation, stored in the order's history.
     """
 
     operation = "collect"
-    records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased, orders.AssignmentExtended)
+    records = (
+        payments.ParcelSettled,
+        payments.AuthorizationExpiring,
+        orders.HoldReleased,
+        orders.AssignmentExtended,
+        orders.PaidElsewhere,
+    )
 
     how: Collection = Collection.AGAIN
+    amount: int | None = None
     note: str = ""
 
     def validate(self) -> dict[str, object]:
-        return {"how": one_of(Collection, self.how, "how"), "note": parse_note(self.note)}
+        how = one_of(Collection, self.how, "how")
+        if self.amount is not None:
+            positive(self.amount, "amount")
+            if how is not Collection.ELSEWHERE:
+                raise CommandRefused("an amount applies only to a payment made elsewhere", field="amount")
+        return {"how": how, "note": parse_note(self.note)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        due = due_before_shipping(view)
+        has_unpaid_goods = bool(unpaid_parcels.unpaid_parcel_numbers(view) or cancelled_surplus(view))
+        if self.how is Collection.ELSEWHERE:
+            # Without an amount, the repetition of a parcel's settlement must not also pay for the remaining goods.
+            is_unambiguous = self.amount is None and not (has_unpaid_goods or view.payment.settled)
+            if due and (is_unambiguous or self.amount == due.amount):
+                note = context.encrypt(view, self.note)
+                return record_payment(view, due, by=context.actor, note=note, now=context.now)
+            if not (due or has_unpaid_goods) and self._repeats_payment(context):
+                return ()
+        may_repeat_settlement = bool(view.payment.settled) and self.amount is None
+        if not (has_unpaid_goods or may_repeat_settlement):
+            self._refuse_for_declined_order(view, due)
+        changes = self._resolve_shipped_goods(view, context)
+        change = Transition.of(view, changes)
+        if self.how is Collection.AGAIN and outstanding_value(change.after).amount:
+            require_gateway(context, field="how")
+        settled = self.effect(change).settled
+        if settled is None or self.amount != settled.amount:
+            self._require_amount(due or settled)
+        return changes
+
+    def _repeats_payment(self, context: CommandContext) -> bool:
+        return any(self.amount in {None, paid.amount.amount} for paid in context.recorded(orders.PaidElsewhere))
+
+    def _require_amount(self, due: Money | None) -> None:
+        if due and self.amount not in {None, due.amount}:
+            raise CommandRefused(
+                f"{format_money(due)} is due; collect or pay back the difference, then record that amount",
+                field="amount",
+            )
+
+    def _refuse_for_declined_order(self, view: OrderView, due: Money | None) -> None:
+        """Say what to do instead, if the payment was declined and no goods have shipped unpaid."""
+        self._require_amount(due)
+        if due:
+            raise CommandRefused(
+                "no goods have shipped unpaid; release the order to charge again, or record a payment made elsewhere",
+                field="how",
+            )
+        if view.payment.declined and (view.order.is_ending() or not view.has_unshipped_goods()):
+            raise CommandRefused(
+                "there is nothing to collect, because the unpaid goods were cancelled; if the customer has paid for "
+                "them since, pay that back or submit a new order with the payment in `settled`"
+            )
+
+    def _resolve_shipped_goods(self, view: OrderView, context: CommandContext) -> Changes:
         if self.how is Collection.AGAIN and (cancelled_surplus(view) or view.has_unpaid_shipment()):
             require_token(view, context)
         note = context.encrypt(view, self.note)
@@ -298,6 +362,8 @@ class CollectPayment(OrderCommand):
         return unpaid_parcels.settle(view, settlement, by=context.actor, note=note, now=context.now)
 
     def effect(self, change: Transition) -> Effect:
+        if paid := change.find(orders.PaidElsewhere):
+            return Effect(settled=paid[0].amount)
         accepted = change.find(orders.AssignmentExtended)  # cancelled goods that now count as a shipment
         units = with_skus(change.before, by_line(item for event in accepted for item in event.added.units))
         if self.how is not Collection.AGAIN:
@@ -308,6 +374,11 @@ class CollectPayment(OrderCommand):
         return Effect(units=units, charged=value_handed_over(change.after) - value_handed_over(change.before))
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        recorded = self.effect(earlier).settled
+        if recorded and self.amount not in {None, recorded.amount}:
+            return False
+        if earlier.find(orders.PaidElsewhere):
+            return self.how is Collection.ELSEWHERE
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value
         # The earlier request settled nothing. If it charged again, only `AGAIN` repeats it; otherwise any choice does.

@@ -1,4 +1,4 @@
-"""Encrypt the payment tokens that commands add to an order, and refuse a charge after an erasure."""
+"""Encrypt the payment tokens that commands add to an order, and refuse a charge that is impossible."""
 
 from orderwright.application.commands.command import CommandContext
 from orderwright.domain.errors import CommandRefused
@@ -27,3 +27,13 @@ def require_token(view: OrderView, context: CommandContext) -> None:
     token = view.order.payment_token or view.placed.payment_token
     if context.key_store and not context.key_store.is_usable(parse_stored_token(token).owner):
         raise CommandRefused(_ERASED)
+
+
+def require_gateway(context: CommandContext, *, field: str) -> None:
+    """Refuse a charge or a new payment token if the shop has no payment service."""
+    if not context.policy.has_gateway:
+        raise CommandRefused(
+            "Orderwright cannot charge the customer, because `payment_service` is `none`; take the payment in the shop, "
+            "and record it as paid elsewhere",
+            field=field,
+        )

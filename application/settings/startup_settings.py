@@ -71,13 +71,14 @@ Count = Annotated[int, Field(ge=1, le=100_000)]
 Fraction = Annotated[float, Field(gt=0, le=1)]
 Attempts = Annotated[int, Field(ge=1, le=100)]
 _MAIL = r"smtps?(\+insecure)?://\S+"
+_PAYMENT_URL = r"https?://[\w.:\[\]-]+([/?#]([^\s{}]|\{(order|amount|currency)\})*)?"
 _EXPECTED_FORMATS = {
     "countries": "a two-letter uppercase country code, such as DE",
     "risk_countries": "a two-letter uppercase country code, such as DE",
     "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit; "
     "separate warehouses with semicolons, as in BERLIN:DE,AT;LEEDS",
     "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
-    "payment_service": "stripe, an http(s):// URL or package.module:factory",
+    "payment_service": "stripe, none, an http(s):// URL or package.module:factory",
     "carrier_service": "easypost, manual, an http(s):// URL or package.module:factory",
     "warehouse_service": "manual, an http(s):// URL or package.module:factory",
     "service": "manual, an http(s):// URL or package.module:factory",
@@ -93,6 +94,7 @@ _EXPECTED_FORMATS = {
     "warehouse_rule": "module:function, such as shop.rules:rank_warehouses",
     "mail_language": "a language tag, such as en or pt-BR",
     "customer_url": "an https:// URL without a password or query, such as https://orders.shop.example",
+    "payment_url": "an https:// URL whose path or query may contain {order}, {amount} and {currency}",
     "customer_color": "a color with six hexadecimal digits, such as #1f4e79",
     "api_url": "an https:// or http:// URL without a password",
     "web_user_header": "an HTTP header name, such as X-Remote-User",
@@ -241,8 +243,10 @@ class Settings(BaseModel):
         description="services that may be simulated together with a live Stripe key, a production EasyPost key or a "
         "shop outside loopback: payment, carrier, warehouse",
     )
-    payment_service: Annotated[str, Field(pattern=rf"^(stripe|{URL}|{FACTORY})?$")] = Field(
-        "", description="payment provider: stripe, https://... or package.module:factory; defaults to gateway_url"
+    payment_service: Annotated[str, Field(pattern=rf"^(stripe|none|{URL}|{FACTORY})?$")] = Field(
+        "",
+        description="payment provider: stripe, none (the shop takes every payment), https://... or "
+        "package.module:factory; defaults to gateway_url",
     )
     stripe_secret_key: SecretStr | None = Field(None, description="Stripe API key (sk_... or rk_...)")
     stripe_webhook_secret: SecretStr | None = Field(
@@ -486,6 +490,11 @@ class Settings(BaseModel):
     payment_poll_interval_s: Annotated[float, Field(ge=1, le=900), IN_SECONDS] = Field(
         60.0,
         description="how often workers poll the payment provider's events; at least 600 after an hour without an event",
+    )
+    payment_url: Annotated[str, Field(pattern=rf"^({_PAYMENT_URL})?$")] = Field(
+        "",
+        description="the shop's page on which a customer pays after a declined payment, such as "
+        "https://shop.example/pay/{order}; it may also contain {amount} and {currency}",
     )
     payment_update_timeout_s: Seconds = Field(
         3 * 86_400.0, description="how long a customer has to update a declined payment method"

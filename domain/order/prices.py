@@ -4,6 +4,7 @@ A price includes the line's tax and discount and its share of the order's, so it
 """
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct
@@ -35,6 +36,14 @@ class Totals(Struct, frozen=True, kw_only=True):
     has_tax_or_discount: bool
 
 
+class AmountDue(Struct, frozen=True, kw_only=True):
+    """What a customer must pay after a failed payment. The unshipped goods are cancelled at the `deadline`, if any."""
+
+    amount: Money
+    deadline: datetime | None
+    has_expired: bool  # the cause is an expired authorization
+
+
 class EmailDetails(Struct, frozen=True, kw_only=True):
     """The items of an email, and those that an edit `removed`. Without `currency`, the email shows no prices.
 
@@ -51,6 +60,7 @@ class EmailDetails(Struct, frozen=True, kw_only=True):
     items: tuple[PricedItem, ...] = ()
     removed: tuple[PricedItem, ...] = ()
     totals: Totals | None = None
+    due: AmountDue | None = None
     currency: str = ""
     return_fee: Money | None = None
     approval: Literal["", "may_wait", "is_unsent"] = ""

@@ -134,7 +134,8 @@ def policy(settings: Settings) -> Policy:
         pick_within=timedelta(seconds=settings.pick_within_s),
         return_window=timedelta(days=settings.return_window_days),
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
-        sync_payments=settings.sync_payments or payments.reports_state,
+        has_gateway=payments.has_gateway,
+        sync_payments=payments.has_gateway and (settings.sync_payments or payments.reports_state),
         paid_before=payments.prepaid_token_prefixes,
         zone=settings.zone,
     )

@@ -111,6 +111,7 @@ class InProcessPipeline:
         built_in = Services(AdapterContext(settings, ExitStack()))
         return replace(
             fakes.gateways(),
+            payments=built_in.payments() if settings.payment_service else fakes.payments,
             risk=built_in.risk() if settings.risk_service else fakes.risk,
             carrier=built_in.carrier() if settings.carrier_service else fakes.carrier,
             mail=built_in.notifier() if settings.mail_service else fakes.mail,

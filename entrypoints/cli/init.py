@@ -28,7 +28,7 @@ sudo systemctl start pg_basebackup@{cluster}
 sudo -u orderwright orderwright users add NAME --role administer
 sudo -u orderwright orderwright doctor"""
 DESCRIPTIONS = {
-    "payment_service": "payment provider: stripe, or your own service's URL",
+    "payment_service": "payment provider: stripe, none (your shop takes every payment), or your own service's URL",
     "carrier_service": "label provider: easypost, manual, or your own service's URL",
     "warehouse_service": "who ships the parcels: manual (your staff), or your warehouse service's URL",
     "risk_service": "fraud check besides the payment provider's: none, rules, or your own service's URL",

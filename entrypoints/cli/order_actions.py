@@ -189,13 +189,31 @@ def collect(
             "write off the amount"
         ),
     ] = "again",
+    amount: Annotated[
+        str | None,
+        typer.Option(
+            help="amount that the customer paid another way, as a decimal (5.00) or in minor currency units (500); the "
+            "command is refused if another amount is due"
+        ),
+    ] = None,
     note: Note = "",
 ) -> int:
-    """Collect or write off the payment for parcels that shipped unpaid, so that the order can close."""
+    """Resolve a failed payment: of parcels that shipped unpaid, or of an order that is on hold after a decline.
+
+    For a declined order, `--how elsewhere` records the whole amount due, and the order ships without a charge. That
+    requires --amount if any of the order's goods have shipped unpaid.
+    """
+    from orderwright.application.amounts import parse_decimal_or_minor_units
     from orderwright.application.payments.commands import Collection, CollectPayment
 
-    request = CollectPayment(checked_id(order_id), how=Collection(how.replace("-", "_")), note=parse_note(note))
-    return execute(cli, request)
+    encoded = parse_id(order_id, "ORDER")
+    note = parse_note(note)
+    with cli.runtime() as runtime:
+        handler = runtime.handler(dry_run=cli.dry_run)
+        paid = None if amount is None else parse_decimal_or_minor_units(amount, handler.currency(encoded), "--amount")
+        request = CollectPayment(order_id, how=Collection(how.replace("-", "_")), amount=paid, note=note)
+        result = apply(cli, runtime, request)
+    return report(cli, request, result)
 
 
 @command(app, "parcel", options=WRITE_OPTIONS)

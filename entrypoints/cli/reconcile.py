@@ -209,6 +209,9 @@ def _compare_payments(cli: Cli, runtime: "Runtime", scope: _Scope, summary_lines
             "this option applies only when payments are read from Stripe's API, not from a --statement file",
             param_hint="--days",
         )
+    if not features.has_gateway and not scope.statement:
+        summary_lines.append("no payments were compared, because `payment_service` is `none`")
+        return iter(())
     if scope.count_file and not scope.statement and not runtime.gateway.statement_url:
         cli.echo(
             "the payment gateway's transactions are not available: comparing stock only; pass --statement "

@@ -80,6 +80,7 @@ SENTENCES = {
 """The sentence that reports an applied command, by the command's `operation`."""
 
 _VARIANTS = {
+    ("collect", "PaidElsewhere"): "the payment made elsewhere {was} recorded",
     ("return", "ReturnApproved"): "{return} {was} created and approved",
     ("return-receive", "ReturnSettled"): "{return} {was} received and settled",
     ("shipped", "TrackingCorrected"): "the tracking information of {parcel} {was} corrected",

@@ -129,7 +129,9 @@ class _Search:
                 _until_gap(request.next_edit, self._find_surcharge)
             if self._add_listed():  # the gateway's lookups have expired, so those of the others may have too
                 unverifiable |= self._services_with_lookup()
-        if self._references() or not request.due.amount:  # nothing else happens before the authorization
+        # Nothing else happens before the authorization. After a declined one, the customer may have paid elsewhere.
+        was_attempted = self.calls or request.next_ordinals.get(f"{request.order_id}:auth", 1) > 1
+        if was_attempted or self._references() or not request.due.amount:
             parcels = self._find_parcels()
             if self._references() and not isinstance(gateway, PaymentHistory):
                 self._find_payment_operations(parcels)

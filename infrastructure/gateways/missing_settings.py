@@ -8,7 +8,7 @@ from orderwright.infrastructure.gateways.provider import MissingSetting
 
 _CUSTOM = "an https:// URL or package.module:factory"
 _BUILT_IN_CHOICES = {
-    "payment_service": "stripe",
+    "payment_service": "stripe, none",
     "carrier_service": "easypost, manual",
     "mail_service": "smtps://user@host, none",
     "risk_service": "none, rules",

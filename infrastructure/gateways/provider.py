@@ -58,6 +58,7 @@ class MissingSetting(Struct, frozen=True):
 class PaymentFeatures(Struct, frozen=True, kw_only=True):
     """The limits and abilities of a payment provider. The defaults describe a custom payment service.
 
+    - `has_gateway`: whether Orderwright can charge and refund at all.
     - `max_calls`: the most calls that one operation makes, including its status lookup.
     - `key_window_s`: how long the provider remembers an idempotency key.
     - `prepaid_token_prefixes`: the prefixes of tokens for payments already made at the shop's checkout.
@@ -69,6 +70,7 @@ class PaymentFeatures(Struct, frozen=True, kw_only=True):
     - `read_export`: reads a file from the provider's dashboard, or returns None if the file has another format.
     """
 
+    has_gateway: bool = True
     max_calls: int = 2
     key_window_s: float = inf
     prepaid_token_prefixes: tuple[str, ...] = ()

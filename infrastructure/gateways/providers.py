@@ -8,11 +8,13 @@ from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.easypost.provider import EASYPOST
 from orderwright.infrastructure.gateways.mail.provider import SMTP
+from orderwright.infrastructure.gateways.no_payments import NO_PAYMENTS
 from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures, Provider, WebhookReader
 from orderwright.infrastructure.gateways.stripe.provider import STRIPE
 
 PROVIDERS: tuple[Provider, ...] = (
     STRIPE,
+    NO_PAYMENTS,
     EASYPOST,
     SMTP,
 )

@@ -191,7 +191,9 @@ _COMMANDS = {
     ActionName.CHANGE_ADDRESS: lambda order, *_: c.ChangeAddress(order, address=replace(OSLO, street="Street 2")),
     ActionName.CHANGE_PAYMENT_METHOD: lambda order, _, facts: c.ChangePaymentToken(order, token=facts.payment_token()),
     ActionName.CHARGE_AGAIN: lambda order, *_: c.CollectPayment(order, how="again"),
-    ActionName.RECORD_PAID_ELSEWHERE: lambda order, *_: c.CollectPayment(order, how="elsewhere"),
+    ActionName.RECORD_PAID_ELSEWHERE: lambda order, action, _: c.CollectPayment(
+        order, how="elsewhere", amount=action.amount and action.amount.amount
+    ),
     ActionName.WRITE_OFF_PAYMENT: lambda order, *_: c.CollectPayment(order, how="written_off"),
     ActionName.REFUND_AMOUNT: lambda order, action, _: c.RefundOrder(order, amount=action.amount.amount),
     ActionName.REFUND_UNITS: lambda order, action, _: c.RefundOrder(order, lines=_lines(action), reason=action.reason),

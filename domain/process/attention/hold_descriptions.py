@@ -18,6 +18,7 @@ from orderwright.domain.process.core.attention_item import Action, ActionName, A
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.shop_connection import ENDED, STATUS_HOLD
 from orderwright.domain.process.payments import fraud_alerts
+from orderwright.domain.process.payments.amount_due import amount_due, due_before_shipping
 from orderwright.domain.process.payments.attention import is_unverified
 from orderwright.domain.process.payments.balance import (
     balance,
@@ -56,13 +57,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     if hold.rule_reason or not _is_identified_by_reason(hold):  # `rule_reason` comes from the shop's hold rule
         return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
-    if reason is HoldReason.AWAITING_PAYMENT and payment.declined:
-        code = payment.decline_codes[payment.authorizations]
-        if code == "payment_of_another_order":
-            return "its payment belongs to another order"
-        if code in UNVERIFIED:
-            return f"the customer may have paid, but the payment cannot be verified ({code_in_words(code)})"
-        return f"the payment was declined ({code_in_words(code)})"
+    if reason is HoldReason.AWAITING_PAYMENT:
+        return _payment_failure(view)
     if reason is HoldReason.PAYMENT_REVIEW and view.returns.link:
         return f"check the original order {decode_id(view.paid_order_id())} for a dispute or a refund of these goods"
     if reason is HoldReason.PAYMENT_REVIEW:
@@ -92,7 +88,6 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     release = Action(ActionName.RELEASE_HOLD, view.order_id, hold=str(name), reason=str(reason) if is_unique else "")
     override = replace(release, when=Condition.SHIP_REGARDLESS)
     cancel = (Action(ActionName.CANCEL_ORDER, view.order_id),) if view.can_cancel() else ()
-    or_cancel = ", or cancel the order" if cancel else ""
     # The first match wins. Goods that may have shipped come first, and then holds whose cause lies in the shop or at the
     # payment provider, because a release does not remove that cause.
     lost_shipments = unrecorded_parcels(view)
@@ -106,14 +101,8 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     if name == fraud_alerts.HOLD_NAMES["review"] and fraud_alerts.has_open_review(view):
         advice = "Decide the review at the payment provider. Release the hold only to ship without an approval."
         return advice, (override,)
-    if reason is HoldReason.AWAITING_PAYMENT and is_unverified(view):
-        advice = "Check the invoice and the API key's permissions at the payment provider, then release the order."
-        return advice, (release,)
     if reason is HoldReason.AWAITING_PAYMENT:
-        change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
-        actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
-        advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
-        return f"{advice}{or_cancel}.", actions
+        return _payment_advice(view, release, cancel)
     # The advice below offers a cancellation. Only that for these two reasons also works without one.
     if not cancel and reason not in {HoldReason.RECOVERY, HoldReason.PAYMENT_REVIEW}:
         return "Nothing is left to cancel. Review the order, then release it.", (release,)
@@ -179,6 +168,36 @@ def _is_small_refund(view: OrderView, amount: int) -> bool:
 
 def _is_identified_by_reason(hold: Hold) -> bool:
     return hold.name == hold.reason
+
+
+def _payment_failure(view: OrderView) -> str:
+    payment = view.payment
+    due = amount_due(view)
+    amount = f", and {format_money(due.amount)} is due" if due else ""
+    if not payment.declined:
+        return f"the authorization has ended{amount}" if due else ""
+    code = payment.decline_codes[payment.authorizations]
+    if code in UNVERIFIED:
+        return f"the customer may have paid, but the payment cannot be verified ({code_in_words(code)})"
+    if code == "payment_of_another_order":
+        return f"its payment belongs to another order{amount}"
+    if due and due.has_expired:
+        return f"the authorization expired and could not be renewed ({code_in_words(code)}){amount}"
+    return f"the payment was declined ({code_in_words(code)}){amount}"
+
+
+def _payment_advice(view: OrderView, release: Action, cancel: tuple[Action, ...]) -> Advice:
+    if is_unverified(view):
+        advice = "Check the invoice and the API key's permissions at the payment provider, then release the order."
+        return advice, (release,)
+    change = Action(ActionName.CHANGE_PAYMENT_METHOD, view.order_id)
+    advice = "Resolve the payment" if view.is_erased else "Get a working payment method from the customer"
+    advice += ", or cancel the order." if cancel else "."
+    actions = (change, *cancel, release) if view.payment.declined else (release, change, *cancel)
+    if due := due_before_shipping(view):
+        advice += " If the customer has paid another way, record that payment."
+        actions += (Action(ActionName.RECORD_PAID_ELSEWHERE, view.order_id, amount=due, when=Condition.PAID_ELSEWHERE),)
+    return advice, actions
 
 
 def _lack_of_warehouse(view: OrderView) -> str:

@@ -92,6 +92,7 @@ class Condition(StrEnum):
     CANCELLED_AFTER_BACKUP = auto()
     EDITED_AFTER_BACKUP = auto()
     REFUND_WAS_PAID = auto()
+    PAID_ELSEWHERE = auto()
     NOT_CAPTURED = auto()
     GOODS_ARE_BACK = auto()
     UNRELATED_REFUND_AND_GOODS_BACK = auto()
@@ -110,7 +111,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     - `number`: the number of a return, a refund, a dead letter or an edit.
     - `service`: the name of a circuit breaker or of a connected shop.
     - `hold`: the hold's name. `reason` is that of a refund, of a parcel claim, or of a hold that it identifies.
-    - `amount`: what to refund. To dismiss or settle, it is what the operator must first pay back outside Orderwright.
+    - `amount`: what to refund or record as paid. To dismiss or settle, it is what the operator must first pay back.
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
     - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
     - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
@@ -151,7 +152,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "hold": f"--reason {self.reason}" if self.reason else f"--name {self.hold}",
             "reason": self.reason,
             "problem": f"--problem {self.reason}" if self.reason else "",
-            "amount": major_units(self.amount.amount, self.amount.currency) if self.amount else "",
+            "amount": f"--amount {major_units(self.amount.amount, self.amount.currency)}" if self.amount else "",
             "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
             "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
             "tracking": "--tracking NUMBER" if self.needs_tracking else "",
@@ -257,6 +258,7 @@ _CLAUSES = {
     Condition.UNRELATED_REFUND: "the money that the customer already got back was for something else",
     Condition.CANCELLED_AFTER_BACKUP: "the order was cancelled after the backup",
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
+    Condition.PAID_ELSEWHERE: "the customer has paid that amount another way",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
     Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
     Condition.GOODS_ARE_BACK: "the goods are back and sellable, and no count or adjustment has added them to the stock",
@@ -274,9 +276,9 @@ _COMMANDS = {
     ActionName.REPEAT_EDIT: "orders edit {order} ...",
     ActionName.CHANGE_PAYMENT_METHOD: "orders change {order} --payment-token-file FILE",
     ActionName.CHARGE_AGAIN: "orders collect {order} --how again",
-    ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere",
+    ActionName.RECORD_PAID_ELSEWHERE: "orders collect {order} --how elsewhere {amount}",
     ActionName.WRITE_OFF_PAYMENT: "orders collect {order} --how written-off",
-    ActionName.REFUND_AMOUNT: "payments refund {order} --amount {amount}",
+    ActionName.REFUND_AMOUNT: "payments refund {order} {amount}",
     ActionName.REFUND_UNITS: "payments refund {order} {lines} --reason {reason}",
     ActionName.REFUND_ALL: "payments refund {order} --all",
     ActionName.WITHDRAW_REFUND: "payments withdraw {order} {number}",

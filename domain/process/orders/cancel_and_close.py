@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.core.context import Context, StepResult, cancel_unshipped, on_order, on_payment
+from orderwright.domain.process.core.context import Context, StepResult, after, cancel_unshipped, on_order, on_payment
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -13,6 +13,7 @@ from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART
 from orderwright.domain.process.custom_steps.steps import time_out
 from orderwright.domain.process.edits.goods import stock_to_edit
 from orderwright.domain.process.edits.steps import finish_edit
+from orderwright.domain.process.payments.amount_due import release_if_nothing_due
 from orderwright.domain.process.shipping.surplus import accept_owed
 from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
 
@@ -25,12 +26,14 @@ def stock_to_cancel(view: OrderView, warehouses: Sequence[Warehouse]) -> set[str
 
 def begin_cancel(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Complete an edit or a cancellation, or let surplus replace the same unshipped units. `key.part` selects which."""
-    if key.part == EDIT:
-        return StepResult(changes=finish_edit(view, context))
     if key.part == SURPLUS:
         return StepResult(changes=accept_owed(view, context))
-    changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
-    return StepResult(changes=changes + end_plans(view, changes, context))  # also update the parcels and the stock
+    if key.part == EDIT:
+        changes = finish_edit(view, context)
+    else:
+        changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
+        changes += end_plans(view, changes, context)  # also update the parcels and the stock
+    return StepResult(changes=changes + release_if_nothing_due(after(view, changes), context.now))
 
 
 def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
@@ -42,6 +45,9 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
     expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)
     if expired is None:
         return StepResult()
+    # Releases up to 0.4.0 kept this hold after a cancellation had left nothing to pay.
+    if expired.name == HoldReason.AWAITING_PAYMENT and (released := release_if_nothing_due(view, context.now)):
+        return StepResult(changes=released)
     have_all_goods_shipped = not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments)
     if have_all_goods_shipped:
         release = orders.ReleaseHold(

@@ -18,6 +18,7 @@ from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.ordinals import ReturnEmail, Template, parse_email, return_email_ordinal
 from orderwright.domain.process.core.pending_calls import unexpected_response
 from orderwright.domain.process.core.restore import Restore
+from orderwright.domain.process.payments.amount_due import due_from_customer
 from orderwright.domain.returns import ReturnStatus
 from orderwright.domain.streams import process_stream
 from orderwright.domain.values import Money, Units, add_units, by_line, subtract_units
@@ -228,7 +229,7 @@ def _details(view: OrderView, key: JobKey, now: datetime) -> EmailDetails:
             details = replace(details, removed=removed)
         case _:  # `Template.PAYMENT_DECLINED`
             items = priced_items(placed, kept_units(placed, order.cancelled))
-            details = replace(details, totals=totals(placed, order.cancelled))
+            details = replace(details, totals=totals(placed, order.cancelled), due=due_from_customer(view))
     return replace(details, items=items)
 
 

@@ -219,7 +219,8 @@ def outside_account(view: OrderView, cancelling: Counter[int] | None = None) -> 
     if not placed.settled:
         return OutsideAccount(unused=0, approved=0, settled=0)
     units = values.units_not_cancelled(view) - Counter(cancelling)
-    price = values.gross_value(placed, units)
+    # Parcels that staff have settled use none of this money, although some of it may have arrived only after them.
+    price = max(0, values.gross_value(placed, units) - sum(money.amount for money in view.payment.settled.values()))
     if not values.incurs_fees(placed, units):  # the order no longer charges the shipping, which may be refunded already
         price += sum(min(refund.shipping, refund.amount.amount) for refund in view.process.outside_refunds)
     return OutsideAccount(

@@ -32,9 +32,10 @@ def outstanding_value(view: OrderView) -> Money:
 
 
 def has_credit(view: OrderView) -> bool:
-    """Return whether the order got money besides its own payment: an external capture, or the payment for an edit."""
+    """Return whether the order got money besides its own payment: an external capture, or any later payment."""
     order = view.order
-    return bool(view.payment.external_captures or (order.edits and any(e.request.paid_by for e in order.edits)))
+    was_paid_later = order.has_late_payment or (order.edits and any(edit.request.paid_by for edit in order.edits))
+    return bool(view.payment.external_captures or was_paid_later)
 
 
 def unused_credit(view: OrderView) -> int:

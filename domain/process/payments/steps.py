@@ -285,7 +285,8 @@ def _capture_allowance(view: OrderView) -> Money:
     allowance = capture_amounts.value_handed_over(view)
     if unused_prepayment:
         allowance += unused_prepayment
-    if view.order.edits:  # money that the shop collected for an edit lowers the value of parcels that are already paid
+    # Money that the shop collected later lowers the value of parcels that are already paid.
+    if view.order.edits or view.order.has_late_payment:
         return Money(amount=max(allowance.amount, view.payment.captured_total()), currency=allowance.currency)
     return allowance
 

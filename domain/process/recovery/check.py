@@ -20,6 +20,7 @@ from orderwright.domain.process.core.pending_calls import awaited, unexpected_re
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.core.restore import Restore
 from orderwright.domain.process.core.warehouse_selection import Warehouse, WarehouseSetup
+from orderwright.domain.process.payments.amount_due import due_before_shipping
 from orderwright.domain.process.payments.capture_amounts import outstanding_value, value_ordered
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.payments.timing import release_date
@@ -256,6 +257,11 @@ def _gaps_in_evidence(view: OrderView, response: outside.LostCalls, context: Con
             yield f"the {_describe(service)} no longer reports its requests since the backup"
     if may_have_shipped and _ships_without_evidence(view, response, context):
         yield "staff may have shipped the goods after the backup, which no provider would show"
+    if due_before_shipping(view):
+        yield (
+            "the customer may have paid another way after the backup; if so, record that payment again and repeat the "
+            "recovery before you release the order"
+        )
 
 
 def _describe(service: str) -> str:

@@ -16,10 +16,16 @@ from babel import Locale
 from babel.units import format_unit
 from jinja2 import DictLoader
 
-from orderwright.application.customer_page.content import CustomerReturn, Item, OrderContent, Parcel
+from orderwright.application.customer_page.content import AwaitedPayment, CustomerReturn, Item, OrderContent, Parcel
 from orderwright.application.files.html_templates import html_environment
 from orderwright.application.files.text_files import UnreadableTextError, decode_text, read_text
-from orderwright.application.locale_formatting import amount, format_long_date, language_fallbacks, locale
+from orderwright.application.locale_formatting import (
+    amount,
+    format_deadline,
+    format_long_date,
+    language_fallbacks,
+    locale,
+)
 from orderwright.application.settings.branding import Asset, read_logo, shop_name, text_color
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain.errors import Misconfigured
@@ -94,6 +100,7 @@ class PageRenderer:
             direction="rtl" if locale_.character_order == "right-to-left" else "ltr",
             t=lambda key, **variables: texts[key].format(**variables),
             date=day,
+            deadline=lambda moment: format_deadline(moment.astimezone(self._settings.zone), locale_),
             money=lambda value: amount(value.amount, value.currency, locale_),
             days=lambda count: format_unit(count, "duration-day", locale=locale_),
             country=lambda code: locale_.territories.get(code, code),
@@ -117,6 +124,7 @@ class PageRenderer:
             refund_pending=money,
             totals=Totals(goods=1990, cancelled=990, shipping=500, fees=(), total=1500, has_tax_or_discount=True),
             return_days=30,
+            payment=AwaitedPayment(cause="declined", amount=money, deadline=now, url="https://shop.example/pay"),
         )
         address = Address(name="Customer", street="1 Main Street", city="Bath", country="GB")
         access = Access(

@@ -13,7 +13,8 @@ from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_advice
-from orderwright.domain.process.core.attention_item import Action, ActionName, Item
+from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item
+from orderwright.domain.process.payments.amount_due import due_before_shipping
 from orderwright.domain.process.payments.refunds import refundable_amount
 from orderwright.domain.process.returns import eligibility
 from orderwright.domain.process.shipping.surplus import cancelled_surplus
@@ -33,7 +34,7 @@ def buttons(actions: Iterable[Action]) -> list[Button]:
     """Return the buttons in the order of the actions, with Dismiss last. Actions that one form offers share a button."""
     result: list[Button] = []
     for action in sorted(actions, key=lambda action: action.name is ActionName.DISMISS):
-        route, title, target = _BUTTONS[action.name]
+        route, title, target = _RECORD_PAYMENT if action.when is Condition.PAID_ELSEWHERE else _BUTTONS[action.name]
         button = Button(route, title.format(sku=decode_id(action.sku)), _targets(action)[target])
         if button not in result:
             result.append(button)
@@ -63,6 +64,7 @@ def order_actions(order: OrderDetail, problems: Sequence[Item], *, has_failed_st
     edit = Button("edit_order_form", "Edit items", target)
     candidates = (
         (collect, bool(order.unpaid or cancelled_surplus(view))),
+        (Button("record_payment_form", "Record payment", target), due_before_shipping(view) is not None),
         (Button("release_form", "Release", target), is_held),
         (edit, can_edit),
         (Button("address_form", "Change address", target), is_unshipped),
@@ -160,6 +162,7 @@ def _refunds(order: OrderDetail) -> Iterator[Button]:
 
 _VIEW_ORDER = ("order", "View order", "order")
 _COLLECT = ("collect_form", "Resolve payment", "order")
+_RECORD_PAYMENT = ("record_payment_form", "Record payment", "order")
 _REFUND = ("refund_form", "Refund", "order")
 _RECORD_OUTCOME = ("parcel_form", "Record outcome", "parcel")
 _RESHIP_OR_REFUND = ("resolve_parcel_form", "Reship or refund", "units")

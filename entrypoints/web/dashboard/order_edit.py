@@ -43,6 +43,7 @@ def form(name: str, context: RequestContext, order_id: str) -> Page:
         "lines": form_lines(order, by_line(open_units(view.order, view.handed_over())), components=False),
         "max_lines": MAX_FORM_LINES,
         "new_rows": NEW_ROWS,
+        "has_gateway": context.runtime.gateway.payment_features.has_gateway,
         "filled_rows": _filled(context.request, "new_line"),
     }
     return Page(f"forms/{name}.html", data)

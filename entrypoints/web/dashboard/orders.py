@@ -41,6 +41,7 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention.hold_descriptions import hold_label
 from orderwright.domain.process.core.attention_item import Kind
 from orderwright.domain.process.custom_steps.progress import tasks
+from orderwright.domain.process.payments.amount_due import due_before_shipping
 from orderwright.domain.process.payments.refunds import refundable_amount, refundable_units
 from orderwright.domain.values import Address, by_line
 from orderwright.entrypoints.web.dashboard.action_buttons import cancellable_units, order_actions
@@ -138,6 +139,7 @@ def action_form(name: str, context: RequestContext, order_id: str, number: int =
         "refundable": form_lines(order, refundable_units(order.view)),
         "refundable_amount": refundable_amount(order.view),
         "shipping": order.view.placed.shipping.amount,
+        "due": due_before_shipping(order.view),
         "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
     }
     return Page(f"forms/{name}.html", data)
@@ -338,7 +340,7 @@ def cancel(context: RequestContext, order_id: str) -> ViewResult:
 def refund(context: RequestContext, order_id: str) -> ViewResult:
     """Refund units, the shipping, an amount or everything."""
     request = context.request
-    selected, shipping, amount = lines(request), "shipping" in request.form, _refund_amount(context, order_id)
+    selected, shipping, amount = lines(request), "shipping" in request.form, _entered_amount(context, order_id)
     entered = {RefundScope.AMOUNT: amount is not None, RefundScope.LINES: bool(selected or shipping)}
     implied = next((option for option, is_entered in entered.items() if is_entered), None)
     scope = choice(request, "scope", RefundScope) if "scope" in request.form else implied
@@ -364,6 +366,15 @@ def collect(context: RequestContext, order_id: str) -> ViewResult:
     """Resolve parcels that shipped but are unpaid."""
     how = choice(context.request, "resolution", Collection)
     return confirm_on_order(context, CollectPayment(order_id, how=how, note=note(context.request)), *_COLLECTIONS[how])
+
+
+def record_payment(context: RequestContext, order_id: str) -> ViewResult:
+    """Record that the customer of a declined order has paid another way."""
+    amount = _entered_amount(context, order_id)
+    if amount is None:
+        raise CommandRefused("enter the amount that the customer has paid", field="amount")
+    command = CollectPayment(order_id, how=Collection.ELSEWHERE, amount=amount, note=note(context.request))
+    return confirm_on_order(context, command, *_COLLECTIONS[Collection.ELSEWHERE])
 
 
 def address(context: RequestContext, order_id: str) -> Redirect:
@@ -410,7 +421,7 @@ def confirm_on_order(  # noqa: PLR0913 - one argument per part of the review pag
     )
 
 
-def _refund_amount(context: RequestContext, order_id: str) -> int | None:
+def _entered_amount(context: RequestContext, order_id: str) -> int | None:
     """Parse `amount_major`, or the `amount` field of earlier releases, in which `500` means minor units."""
     major, legacy = (context.request.form.get(name, "").strip() for name in ("amount_major", "amount"))
     if major and legacy:
@@ -432,6 +443,7 @@ ROUTES = (
     *action_routes("/cancel/<key:order_id>", "cancel", cancel, action_form),
     *action_routes("/refund/<key:order_id>", "refund", refund, action_form),
     *action_routes("/collect/<key:order_id>", "collect", collect, action_form),
+    *action_routes("/record-payment/<key:order_id>", "record_payment", record_payment, action_form),
     *action_routes("/address/<key:order_id>", "address", address, action_form),
     *action_routes("/comment/<key:order_id>", "comment", comment, action_form),
     *action_routes("/parcel/<int:number>/<key:order_id>", "parcel", parcel, action_form),

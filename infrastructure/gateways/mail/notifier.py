@@ -13,14 +13,15 @@ label's email, and is sent on its own if that email is late or fails.
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import timedelta, tzinfo
 
 from msgspec.structs import replace
 
+from orderwright.application.payments.payment_link import payment_link
 from orderwright.application.settings.startup_settings import Settings
 from orderwright.domain import id_encoding
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-from orderwright.domain.order.prices import EmailDetails, PricedItem
+from orderwright.domain.order.prices import AmountDue, EmailDetails, PricedItem
 from orderwright.domain.outside import ApprovalIncluded, CustomerNotified, NotifyCustomer, Pending, Refused
 from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
@@ -46,6 +47,8 @@ class SmtpNotifier:
     sender: Sender
     warehouses: Mapping[str, Address]
     product_names: ProductNames | None
+    payment_url: str
+    zone: tzinfo
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused | Pending:
         person = require_decrypted(request.person)
@@ -60,6 +63,8 @@ class SmtpNotifier:
         if address := self.warehouses.get(facts.get("warehouse", "")):
             facts["return_address"] = _format_address(address)
         details = request.details
+        if details.due:
+            facts |= self._payment_variables(request.order_id, details.due)
         if details.approval and self._has_custom_return_emails(facts):
             details = replace(details, approval="")
         if details.approval == "may_wait":
@@ -79,6 +84,15 @@ class SmtpNotifier:
 
     def close(self) -> None:
         self.pool.close()
+
+    def _payment_variables(self, order_id: str, due: AmountDue) -> dict[str, str]:
+        return {
+            "amount_due": str(due.amount.amount),
+            "currency": due.amount.currency,
+            "deadline": due.deadline.astimezone(self.zone).isoformat() if due.deadline else "",
+            "cause": "expired" if due.has_expired else "declined",
+            "payment_url": payment_link(self.payment_url, order_id, due.amount),
+        }
 
     def _has_custom_return_emails(self, facts: Mapping[str, str]) -> bool:
         return any(self.renderer.is_customized(name, facts) for name in ("return_approved", "return_label"))
@@ -114,7 +128,7 @@ def smtp_notifier(
         raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
     pool = SmtpPool(server, threads=settings.mail_connections, deadline_s=settings.mail_timeout_s)
     warehouses = {warehouse: ship_from.address() for warehouse, ship_from in settings.ship_from.items()}
-    return SmtpNotifier(pool, renderer, sender, warehouses, product_names)
+    return SmtpNotifier(pool, renderer, sender, warehouses, product_names, settings.payment_url, settings.zone)
 
 
 class AlertMailer:

@@ -6,10 +6,11 @@ entered. It does not escape HTML, because the renderer does that later.
 
 import re
 from collections.abc import Mapping
+from datetime import datetime
 
 from babel import Locale
 
-from orderwright.application.locale_formatting import amount
+from orderwright.application.locale_formatting import amount, format_deadline
 from orderwright.domain.order.events import CancelReason
 from orderwright.domain.order.prices import EmailDetails, PricedItem
 from orderwright.infrastructure.gateways.tracking_links import TrackingLinks
@@ -42,14 +43,22 @@ _EDITS: tuple[Variables, ...] = tuple(
     )
 )
 
+_AMOUNT_DUE: Variables = {
+    "amount_due": "1990",
+    "currency": "EUR",
+    "deadline": "2027-01-15T12:00:00+01:00",
+    "cause": "declined",
+    "payment_url": "https://shop.example/pay/1001",
+}
+
 EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
     "order_placed": tuple({**lines, "amount": "1990", "currency": "EUR"} for lines in _LINES),
     "order_delayed": ({**_LINES[0], "expected_on": "2027-01-15"}, _LINES[1]),
     "order_edited": _EDITS,
     "parcel_shipped": ({"tracking": "1Z999", "carrier": "UPS"}, {"tracking": "1Z999"}, {"tracking": ""}),
     "ready_for_pickup": tuple({**lines, "store": "MAIN"} for lines in _LINES),
-    "payment_declined": ({},),
-    "payment_unfinished": ({},),
+    "payment_declined": (_AMOUNT_DUE, {**_AMOUNT_DUE, "cause": "expired"}, {}),
+    "payment_unfinished": (_AMOUNT_DUE, {}),
     "order_cancelled": _REASONS,
     "lines_cancelled": tuple({**reason, **lines} for reason in _REASONS for lines in _LINES),
     "refunded": ({"amount": "1990", "currency": "EUR"},),
@@ -57,7 +66,11 @@ EMAIL_SAMPLES: Mapping[str, tuple[Variables, ...]] = {
 }
 """Every email template name, with sample variables that exercise its branches during validation."""
 
-DEFAULTS: Mapping[str, Variables] = {"order_delayed": {"expected_on": ""}}
+DEFAULTS: Mapping[str, Variables] = {
+    "order_delayed": {"expected_on": ""},
+    "payment_declined": dict.fromkeys(_AMOUNT_DUE, ""),
+    "payment_unfinished": dict.fromkeys(_AMOUNT_DUE, ""),
+}
 """The values of variables that a request may omit, by email."""
 
 OPTIONAL_EMAILS = frozenset({"order_placed", "order_delayed", "order_edited", "ready_for_pickup", *_RETURN_EMAILS})
@@ -77,6 +90,10 @@ def build_context(facts: Variables, locale_: Locale, links: TrackingLinks) -> di
     values: dict[str, object] = {name: one_line(text) for name, text in facts.items()}
     if "amount" in facts:
         values["amount"] = amount(int(facts["amount"]), facts["currency"], locale_)
+    if "amount_due" in facts:
+        values["amount_due"] = amount(int(facts["amount_due"]), facts["currency"], locale_)
+    if facts.get("deadline"):
+        values["deadline"] = format_deadline(datetime.fromisoformat(facts["deadline"]), locale_)
     if "tracking" in facts:
         carrier = values.setdefault("carrier", "")
         values["tracking_url"] = links.url_for(str(carrier), facts["tracking"]) or values.get("tracking_url", "")

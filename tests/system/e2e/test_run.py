@@ -86,6 +86,30 @@ def create_token(program):
     return re.findall(r"ow_[0-9a-f]{64}", output.out)[0]
 
 
+def test_a_shop_that_takes_every_payment_runs_without_a_gateway(program, query):
+    del program.environment["ORDERWRIGHT_GATEWAY_URL"]
+    services = {"payment": "none", "mail": "none", "risk": "none", "carrier": "manual", "warehouse": "manual"}
+    assert program.call("init", *(f"--{name}-service={value}" for name, value in services.items())).code == 0
+    reason = "EUR 5.00 would have to be charged, but `payment_service` is `none`"
+    assert reason in program.call("submit", "-", stdin=order_line(1)).err
+    with ready(program) as (_, url), Client.connect(url, token=create_token(program)) as client:
+        [refused] = client.submit_many([order_line(1)])
+        assert reason in refused.errors[0].reason
+        client.submit(order_line(1, settled=[{"by": "Invoice", "amount": 500}]))
+        await_that(lambda: program.call("parcels", "shipped", "A-1", "--tracking", "T1").code == 0)
+        assert program.call("orders", "parcel", "A-1", "1", "delivered").code == 0
+        await_closed(query, 1)
+        client.submit(order_line(2, settled=[{"by": "Invoice", "amount": 500}]))
+        findings = {finding["check"]: finding for finding in program.call("doctor", "--json").json()}
+    assert findings["simulated services"]["why"] == "none"
+    assert findings["payment service"]["state"] == "ok"
+    assert "gateway" not in findings
+    assert program.call("reconcile").code == 0
+    assert program.call("reconcile", "--since", "1d").code == 0
+    assert "uses no external service" in program.call("services", "check", "payment").err
+    assert "staff may have shipped" in program.call("recover", "--yes", "--json").out
+
+
 def test_one_process_runs_every_configured_role_and_stops_them_in_order(program, query, smtp, tmp_path):
     customer_port, metrics_port = reserve_port(), reserve_port()
     customer_url = f"http://127.0.0.1:{customer_port}"

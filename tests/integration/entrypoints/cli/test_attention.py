@@ -45,6 +45,20 @@ def test_the_list_prints_a_command_for_each_action_with_its_condition(operator):
     assert row["actions"][0] == {"name": "change_address", "when": None, "command": row["command"]}
 
 
+def test_a_declined_order_lists_the_command_that_records_a_payment_made_elsewhere(operator):
+    operator.shop.world.services.behave(soft_decline_share=1)
+    operator.place()
+    operator.work(skip=Step.EXPIRE)
+    operator.items()
+    command = "orderwright orders collect o1 --how elsewhere --amount 44.99"
+    assert f"{command}  # if the customer has paid" in operator.run("attention list").stdout
+    operator.run("orders collect o1 --how elsewhere --amount 44.00", code=3)
+    operator.run(command)
+    operator.work()
+    assert operator.shop.closed("o1")
+    assert operator.items() == []
+
+
 def test_an_item_of_an_earlier_release_keeps_its_command_until_the_projector_recomputes_it(operator):
     operator.place()
     operator.run("orders hold o1")

@@ -97,6 +97,30 @@ def test_a_swap_by_sku_shows_the_remembered_name_as_text(site):
     assert name in visitor.get()
 
 
+def test_a_declined_order_shows_the_amount_due_the_deadline_and_the_link_until_it_is_paid(site):
+    site.pipeline.configure_services(soft_decline_share=1)
+    site.submit("A&1/ü", settled=[{"by": "Gift card", "amount": 500}])
+    visitor = site.visit("A&1/ü", payment_url="https://shop.example/pay?order={order}")
+    deadline = site.view("A&1/ü").order.holds["AWAITING_PAYMENT"].until.astimezone(UTC)
+    page = visitor.get()
+    assert "Your order is waiting for payment Amount due: €10.00" in page
+    assert f"Please pay by {deadline:%B %-d, %Y}" in page
+    assert 'href="https://shop.example/pay?order=A%261%2F%C3%BC"' in visitor.response.text
+    site.do(c.CollectPayment("A&1/ü", how="elsewhere", amount=1000))
+    assert "Amount due" not in visitor.get()
+
+    site.submit("A-2", gift_message="Enjoy")
+    gift = site.visit("A-2", payment_url="https://shop.example/pay?due={amount}")
+    assert "waiting for payment" in gift.get()
+    assert "15.00" not in gift.response.text
+
+
+@pytest.mark.parametrize("url", ["shop.example/pay", "https://shop.example/{id}", "https://{order}.example"])
+def test_an_invalid_payment_url_is_refused(url):
+    with pytest.raises(Misconfigured, match="payment_url"):
+        load({"payment_url": url})
+
+
 def test_every_invalid_link_gives_the_same_404(site):
     first, second, erased = site.submit("A/1 ü"), site.submit("A-2"), site.submit("A-3")
     assert "Order A/1 ü" in first.get()

@@ -264,6 +264,24 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
 
 
+def test_staff_record_the_payment_of_a_declined_order(
+    shop: PostgresPipeline, make_dashboard: Any, database: str
+) -> None:
+    dashboard = make_dashboard(payment_url="https://shop.example/pay/{order}")
+    admin = Browser(dashboard).open_startup_link(dashboard)
+    shop.world.services.behave(soft_decline_share=1)
+    shop.place("o1")
+    shop.worker()
+    drive(shop, lambda: "HoldPlaced" in shop.event_types("o1"), wake_ready_jobs=True)
+    catch_up(database)
+    assert "The customer can pay at https://shop.example/pay/o1" in admin.page("/attention").text
+    refused = admin.submit("/order/o1", "/record-payment/", amount_major="40")
+    assert "€44.99 is due; collect or pay back the difference" in refused.text
+    page = admin.follow(admin.submit("/attention", "/record-payment/", amount_major="44.99"))
+    assert "recorded that the customer paid €44.99 another way" in page
+    assert "Record payment" not in page
+
+
 def test_address_change_is_validated_and_redacted(shop: PostgresPipeline, admin: Browser) -> None:
     shop.place("o1")
     address = {"name": "Grace", "street": "Wall Street 8", "city": "New York", "country": "Nowhere"}

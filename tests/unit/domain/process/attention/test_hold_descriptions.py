@@ -96,8 +96,9 @@ def test_a_hold_of_the_shops_rule_gives_the_rules_reason():
 )
 def test_a_decline_gives_its_cause_and_recommends_another_payment_method(code, cause):
     view = declined(code)
-    assert hold_cause(view, "AWAITING_PAYMENT") == cause
-    assert offered(view, "AWAITING_PAYMENT") == [(ActionName.CHANGE_PAYMENT_METHOD, None), CANCEL, RELEASE]
+    assert hold_cause(view, "AWAITING_PAYMENT") == f"{cause}, and EUR 44.99 is due"
+    record = (ActionName.RECORD_PAID_ELSEWHERE, Condition.PAID_ELSEWHERE)
+    assert offered(view, "AWAITING_PAYMENT") == [(ActionName.CHANGE_PAYMENT_METHOD, None), CANCEL, RELEASE, record]
 
 
 @pytest.mark.parametrize("code", sorted(outside.UNVERIFIED))
@@ -109,7 +110,10 @@ def test_a_customer_who_may_have_paid_is_not_asked_to_pay_again(code):
 
 def test_the_advice_does_not_ask_an_erased_customer_for_a_payment_method():
     view = replace(declined("insufficient_funds"), is_erased=True)
-    assert words(view, "AWAITING_PAYMENT") == "Resolve the payment, or cancel the order."
+    assert (
+        words(view, "AWAITING_PAYMENT")
+        == "Resolve the payment, or cancel the order. If the customer has paid another way, record that payment."
+    )
 
 
 def test_a_payment_review_says_what_a_release_charges():

@@ -1,0 +1,72 @@
+"""Find what a customer must pay after a failed payment, and end the order's hold once that is paid or no longer due.
+
+The customer's email and page, the needs-attention item and `CollectPayment` all read the amount here. Once the hold
+ends, the order records an authorization of zero, which needs no gateway call.
+"""
+
+from datetime import datetime
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import HoldReason, PaidElsewhere, ReleaseHold
+from orderwright.domain.order.prices import AmountDue
+from orderwright.domain.payment import Payment
+from orderwright.domain.personal import Note
+from orderwright.domain.process.core.context import Changes, on_order
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.payments.attention import is_unverified
+from orderwright.domain.process.payments.balance import balance
+from orderwright.domain.streams import order_stream
+from orderwright.domain.values import Money
+
+
+def amount_due(view: OrderView) -> AmountDue | None:
+    """Return the payment that the order is held for, if the gateway has declined it or has ended its authorization."""
+    if not _is_held_for_payment(view) or not (due := balance(view).due):
+        return None
+    hold = view.order.holds[HoldReason.AWAITING_PAYMENT]
+    deadline = hold.until if view.has_unshipped_goods() else None
+    return AmountDue(amount=view.money(due), deadline=deadline, has_expired=_has_expired(view.payment, hold.at))
+
+
+def due_from_customer(view: OrderView) -> AmountDue | None:
+    """Return the payment to ask the customer for. Never ask a customer who may have paid already."""
+    may_have_paid = is_unverified(view) or HoldReason.RECOVERY in view.order.holds
+    return amount_due(view) if view.payment.declined and not may_have_paid else None
+
+
+def due_before_shipping(view: OrderView) -> Money | None:
+    """Return the amount that `record_payment` accepts. If all goods have shipped, `unpaid_parcels.py` applies."""
+    due = amount_due(view)
+    return due.amount if due and view.has_unshipped_goods() else None
+
+
+def record_payment(view: OrderView, amount: Money, *, by: str, note: Note, now: datetime) -> Changes:
+    """Record that the customer paid the amount due outside the gateway, and end the hold. Raises `CommandRefused`."""
+    if view.order.cancelling or view.order.editing:
+        raise CommandRefused("a cancellation or an edit is changing the amount due; try again when it has finished")
+    paid = PaidElsewhere(amount=amount, by=by, note=note, at=now)
+    release = ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="", by=by, at=now)
+    return ((order_stream(view.order_id), (paid,)), *on_order(view, release))
+
+
+def release_if_nothing_due(view: OrderView, now: datetime) -> Changes:
+    """End the hold if the money that the shop has, such as a gift card payment, covers the remaining goods."""
+    if not _is_held_for_payment(view) or is_unverified(view) or balance(view).due:
+        return ()
+    return on_order(view, ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="nothing is due", by="payment", at=now))
+
+
+def _is_held_for_payment(view: OrderView) -> bool:
+    has_failed = view.payment.declined is not None or view.payment.can_collect_nothing()
+    return has_failed and HoldReason.AWAITING_PAYMENT in view.order.holds
+
+
+def _has_expired(payment: Payment, held_at: datetime) -> bool:
+    """Return whether the payment failed because an authorization that the customer had given ran out of time."""
+    if payment.decline_codes.get(payment.authorizations) == "authorization_expired":
+        return True
+    is_first_renewal = payment.declined is not None and payment.authorizations - 1 not in payment.decline_codes
+    if not is_first_renewal or payment.expires_at is None:
+        return False
+    # A single-use authorization is captured before its last parcel only because it is about to expire.
+    return held_at >= payment.expires_at or (payment.one_use and payment.closed_by_capture)
