@@ -21,7 +21,7 @@ from orderwright.application.commands.result import CommandResult, Effect, KeyCo
 from orderwright.application.commands.stock_handler import StockHandler, stock_changes
 from orderwright.application.diagnostics.failpoints import reach
 from orderwright.application.engine.batch_processor import TransactionalStore
-from orderwright.application.engine.job_queue_repair import read_views
+from orderwright.application.engine.job_queue_repair import read_originals, read_views
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
 from orderwright.application.engine.replacement_order_holds import read_replacements
 from orderwright.application.engine.stock_cache import StockCache
@@ -95,7 +95,7 @@ class CommandHandler:
         view = view_of(order_id, history)
         if view.order.placed is None:
             raise NotFound(f"there is no order {decode_id(order_id)}")
-        return view, history
+        return read_originals(self.store, view), history
 
     def _attempt_order_command(
         self, command: OrderCommand, key: str, actor: str, expect: Effect | None, *, dry_run: bool

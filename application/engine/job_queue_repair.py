@@ -20,6 +20,7 @@ from orderwright.domain.id_encoding import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.core.jobs import DesiredJob, JobKey
+from orderwright.domain.process.core.order_view import with_originals
 from orderwright.domain.streams import require_order_id
 
 PAGE = 500
@@ -93,7 +94,13 @@ def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[Orde
 
 def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:
     """Load the current state of these orders."""
-    return [view_of(order_id, events) for order_id, events in read_histories(store, order_ids).items()]
+    histories = read_histories(store, order_ids)
+    return [read_originals(store, view_of(order_id, events)) for order_id, events in histories.items()]
+
+
+def read_originals(store: EventReader, view: OrderView) -> OrderView:
+    """Return the view with the orders that it replaces, if any."""
+    return with_originals(view, lambda order_id: view_of(order_id, store.read_orders([order_id])))
 
 
 def read_histories(store: EventReader, order_ids: Sequence[str]) -> dict[str, list[RecordedEvent]]:

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from orderwright.application.breakers.operator_actions import BreakerControl
 from orderwright.application.custom_steps.queries import OrderStep, order_steps
+from orderwright.application.engine.job_queue_repair import read_originals
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.engine.service_messages import reveal_message
 from orderwright.application.orders import order_status
@@ -158,6 +159,7 @@ class OrderDetailQuery:
         # Older payment tokens are not encrypted, so they are shown only together with the customer's other data.
         show_tokens = personal_data and keys.decrypt(events[0].event.person) is not None
         if as_of is None:
+            view = read_originals(self.store, view)
             status = self._status(summary, view, jobs, stall)
         else:
             message = f"This is the order as it was after event {events[-1].position}, at"

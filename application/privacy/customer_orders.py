@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Protocol
 
 from orderwright.application.concurrency.batches import batches
-from orderwright.application.engine.job_queue_repair import read_histories
+from orderwright.application.engine.job_queue_repair import read_histories, read_originals
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.orders.order_people import order_people
 from orderwright.application.ports.encryption import KeyStore
@@ -19,7 +19,7 @@ from orderwright.domain.process import Policy, react
 from orderwright.domain.process.core.jobs import Step
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.payments.money_owed import money_owed
-from orderwright.domain.process.returns.eligibility import cancelled_replacement_units
+from orderwright.domain.process.returns.found_parcels import owed_for_cancellation
 from orderwright.domain.streams import order_stream
 
 BATCH_SIZE = 200
@@ -76,7 +76,7 @@ class OrderReader:
             histories = read_histories(self.store, batch)
             for order_id in batch:
                 history = histories[order_id]
-                view = view_of(order_id, history)
+                view = read_originals(self.store, view_of(order_id, history))
                 yield OrderActivity(
                     order_id=order_id,
                     last_event_at=max(recorded.recorded_at for recorded in history),
@@ -121,7 +121,7 @@ def obligations(view: OrderView) -> Iterator[str]:
         yield f"{name} has a charge in progress"
     elif any(item.is_open() or item.label_call() for item in view.returns.by_number.values()):
         yield f"{name} has an open return"
-    elif cancelled_replacement_units(view):
+    elif owed_for_cancellation(view):
         yield f"{name} is a cancelled replacement that is not resolved"
 
 

@@ -6,8 +6,9 @@ problems.
 """
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
+from math import inf
 from typing import Any
 
 from orderwright.application.engine.order_runner import view_of
@@ -17,10 +18,12 @@ from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.custom_steps import events as custom_steps
-from orderwright.domain.process import CommentAdded, DelayEmailPrepared, StepSucceeded
+from orderwright.domain.process import CommentAdded, DelayEmailPrepared, OrderView, StepSucceeded
 from orderwright.domain.process.attention.order_problems import Rule, items_of, order_rules
 from orderwright.domain.process.core.attention_item import Item
+from orderwright.domain.process.core.order_view import with_originals
 from orderwright.domain.process.core.shop_connection import ParcelReported, ShopOrderRead
+from orderwright.domain.returns import ReplacementLinked, ReturnSettled
 
 ROUTINE_EVENTS = frozenset(
     {
@@ -53,14 +56,30 @@ def is_routine(envelope: EventEnvelope) -> bool:
     return envelope.kind in ROUTINE_EVENTS
 
 
-def dated_items(order_id: str, history: Sequence[RecordedEvent]) -> list[tuple[Item, datetime]]:
-    """Return the order's problems, each with the time of the event that caused it."""
+def linked_orders(history: Sequence[RecordedEvent]) -> set[str]:
+    """Return the IDs of the order's original and replacements. A replacement's problems depend on its originals."""
+    events = [recorded.event for recorded in history]
+    originals = {event.order_id for event in events if isinstance(event, ReplacementLinked)}
+    replacements = {event.replacement_id for event in events if isinstance(event, ReturnSettled)}
+    return originals | (replacements - {""})
+
+
+def dated_items(order_id: str, histories: Mapping[str, Sequence[RecordedEvent]]) -> list[tuple[Item, datetime]]:
+    """Return the order's problems, each with the time of its cause. `histories` includes the order's originals."""
+
+    def view_at(position: float) -> OrderView:
+        def load(other: str) -> OrderView:
+            return view_of(other, [recorded for recorded in histories[other] if recorded.position <= position])
+
+        return with_originals(load(order_id), load)
 
     def since(rule: Rule, key: str) -> datetime:
-        def is_listed(index: int) -> bool:
-            return any(item.key == key for item in items_of(rule, view_of(order_id, history[: index + 1])))
+        def is_listed(recorded: RecordedEvent) -> bool:
+            return any(item.key == key for item in items_of(rule, view_at(recorded.position)))
 
-        return history[bisect_left(range(len(history) - 1), x=True, key=is_listed)].recorded_at
+        return history[bisect_left(history, x=True, hi=len(history) - 1, key=is_listed)].recorded_at
 
-    view = view_of(order_id, history)
+    view = view_at(inf)
+    history = [recorded for order in (view, *view.originals) for recorded in histories[order.order_id]]
+    history.sort(key=lambda recorded: recorded.position)
     return [(item, since(rule, item.key)) for rule in order_rules() for item in items_of(rule, view)]

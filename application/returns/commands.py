@@ -234,6 +234,7 @@ class SettleReturn(SettlingCommand):
         resolution: A refund, a free replacement order, or no compensation (required).
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
+        order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
@@ -273,6 +274,7 @@ class ReceiveReturn(SettlingCommand):
         resolution: Also settle the return: with a refund, a free replacement order, or no compensation.
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
+        order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.

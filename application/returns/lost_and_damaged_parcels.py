@@ -33,6 +33,7 @@ class ResolveParcel(SettlingCommand):
         restock: The goods are back at their warehouse: put them into stock.
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
+        order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.
@@ -152,6 +153,7 @@ class ResolveCancelledReplacement(SettlingCommand):
         resolution: A refund from the original payment, another replacement, or no compensation (required).
         fee: A fee to deduct from the refund, in minor units (such as cents).
         shipping: Also refund the shipping cost.
+        order_fees: Also refund the order's fees, such as gift wrapping.
         skus: The SKUs to send instead of the original ones, by line number, such as `{1: "CUP-L"}`.
         address: Another shipping address for the replacement.
         replacement_id: The replacement's order ID. Defaults to the order ID plus `-R` and the return's number.

@@ -22,7 +22,10 @@ from orderwright.domain.process.returns.settlement import Terms, could_deduct, r
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnReceived, ReturnSettled
 from orderwright.domain.values import NO_ADDRESS, Address, by_line
 
-_OPTIONS = {Resolution.REFUND: ("fee", "shipping"), Resolution.REPLACE: ("skus", "address", "replacement_id")}
+_OPTIONS = {
+    Resolution.REFUND: ("fee", "shipping", "order_fees"),
+    Resolution.REPLACE: ("skus", "address", "replacement_id"),
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -34,6 +37,7 @@ class SettlingCommand(OrderCommand):
     resolution: Resolution | None = None
     fee: int = 0
     shipping: bool = False
+    order_fees: bool = False
     skus: Mapping[int, str] | None = None
     address: Address | None = field(default=None, repr=False)
     replacement_id: str = ""
@@ -111,6 +115,7 @@ class SettlingCommand(OrderCommand):
             resolution=self.resolution,
             fee=self.fee,
             shipping=self.shipping,
+            order_fees=self.order_fees,
             earlier_refunds=self.earlier_refunds,
             replacement=self._replacement(view, number, context) if self.resolution is Resolution.REPLACE else None,
             request_id=context.request_id,
@@ -136,7 +141,8 @@ class SettlingCommand(OrderCommand):
         elif self.earlier_refunds is EarlierRefunds.DEDUCT and could_deduct(view, paid, settled):
             return False
         if not settled.replacement_id:
-            return any(credit.shipping for credit in own) == self.shipping
+            has_same_fees = any(credit.order_fees for credit in own) == self.order_fees
+            return has_same_fees and any(credit.shipping for credit in own) == self.shipping
         if settled.replacement_id != self._replacement_id(view, settled.number):
             return False
         return self._describes_replacement(context.linked[settled.replacement_id], view, context)

@@ -22,11 +22,13 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.id_encoding import decode_id
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.process import OrderView, fulfillment_stream, mark_shipped
 from orderwright.domain.process.core.check_requests import questioned_units
 from orderwright.domain.process.core.context import Changes, on_fulfillment, on_order
 from orderwright.domain.process.recovery.goods import with_count_check
+from orderwright.domain.process.returns import found_parcels
 from orderwright.domain.process.shipping import departures, picking
 from orderwright.domain.process.shipping.goods_checks import shipping_notice
 from orderwright.domain.process.shipping.surplus import owed_surplus, unbilled_surplus
@@ -305,11 +307,13 @@ class RecordDelivery(OrderCommand):
         order_id: The shop's order ID.
         parcel: The parcel's number.
         outcome: Whether it was delivered, lost or returned.
-        correct: Replace another outcome that is already recorded. Refunds and replacements are not undone.
+        correct: Replace another outcome that is already recorded. Refunds and replacements are not undone, but the
+            unshipped replacements of a parcel that was delivered after all are put on hold.
     """
 
     operation = "delivery"
     records = (fulfillments.Delivered, fulfillments.Undelivered)
+    links_replacements = True
 
     parcel: int
     outcome: DeliveryOutcome
@@ -323,7 +327,15 @@ class RecordDelivery(OrderCommand):
             raise CommandRefused(
                 f"there is no parcel {self.parcel} in this order; check the parcel number", field="parcel"
             )
-        return tuple(change for part in view.same_box(self.parcel) for change in self._record(view, part, context))
+        changes = tuple(change for part in view.same_box(self.parcel) for change in self._record(view, part, context))
+        recorded = Transition.of(view, changes).after
+        holds = found_parcels.hold_unneeded_replacements(view, recorded, context.linked, context.actor, context.now)
+        return changes + holds
+
+    def notice(self, after: OrderView) -> str:
+        if order_ids := found_parcels.unneeded_replacements(after):
+            return f"the customer no longer needs the replacement {', '.join(map(decode_id, order_ids))}"
+        return ""
 
     def _record(self, view: OrderView, number: int, context: CommandContext) -> Changes:
         parcel = view.fulfillments[number]

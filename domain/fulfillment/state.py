@@ -71,6 +71,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     # The outcome: shipped and then delivered or not, or cancelled
     handed_over: bool = False
     left_at: datetime | None = None
+    undelivered_at: datetime | None = None  # when it was first recorded as lost or returned; a correction keeps this
     delivered: bool = False
     delivered_at: datetime | None = None
     undelivered: events.Fate | None = None
@@ -310,7 +311,7 @@ def evolve(fulfillment: Fulfillment, event: events.FulfillmentEvent) -> Fulfillm
         case events.ContentsConfirmed():
             return replace(parcel, confirmed=len(parcel.checks))
         case events.Undelivered():
-            return replace(parcel, undelivered=event.fate)
+            return replace(parcel, undelivered=event.fate, undelivered_at=parcel.undelivered_at or event.at)
         case events.DeliveryWithdrawn():
             return replace(parcel, delivered=False, delivered_at=None, undelivered=None, corrected=True)
         case _:

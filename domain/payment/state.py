@@ -196,6 +196,7 @@ class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
     unsent: tuple[int, ...] = ()
     capture: str = ""
     refunds_before: int = 0  # the number of Orderwright's own refunds when its latest status was recorded
+    at: datetime | None = None  # when that status was recorded
 
 
 class Payment(Struct, frozen=True, kw_only=True):
@@ -685,6 +686,7 @@ def _apply_external_refund(payment: Payment, event: events.RefundedExternally | 
         failed=failed,
         of_rejected=of_rejected,
         unsent=unsent,
+        at=event.at,
         refunds_before=len(payment.refunds),
     )
     return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})

@@ -183,9 +183,11 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
     `amount` is the price of `units` and `shipping`, minus the return `fee` and two deductions. `deducted` is for earlier
     refunds made through Orderwright. `deducted_external` is for chargebacks and for refunds made directly at the
     payment provider. Amounts are in minor units. Schema 1 does not state the fee.
+
+    `amount` also includes `order_fees`, the refunded fees of the order, such as gift wrapping.
     """
 
-    SCHEMA = 2
+    SCHEMA = 3
 
     order_id: str
     number: int
@@ -196,6 +198,7 @@ class ReturnCredited(TimelineEvent, frozen=True, kw_only=True):
     deducted_external: int
     at: datetime
     fee: int = 0
+    order_fees: int = 0
 
     def summary(self) -> str:
         return f"{format_money(self.amount)} credited for return {self.number} of order {decode_id(self.order_id)}"

@@ -79,6 +79,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
     claim: Claim,
     fee: settlement.Fee = None,
     shipping: settlement.Shipping = False,
+    order_fees: settlement.OrderFees = False,
     earlier_refunds: settlement.Earlier = None,
     note: Note = "",
 ) -> int:
@@ -89,6 +90,7 @@ def refund(  # noqa: PLR0913 - one parameter per option
         ResolveParcel,
         resolution=Resolution.REFUND,
         shipping=shipping,
+        order_fees=order_fees,
         **claim.arguments(),
         earlier_refunds=earlier_refunds,
         note=parse_note(note),

@@ -22,6 +22,7 @@ Fee = Annotated[
     str | None, typer.Option(help="fee to subtract from the refund; include the decimal places (5.00, not 5)")
 ]
 Shipping = Annotated[bool, typer.Option("--shipping", help="also refund the shipping charge")]
+OrderFees = Annotated[bool, typer.Option("--order-fees", help="also refund the order's fees, such as gift wrapping")]
 Skus = Annotated[
     list[str] | None,
     typer.Option(
@@ -61,6 +62,7 @@ class Options:
     ] = False
     fee: Fee = None
     shipping: Shipping = False
+    order_fees: OrderFees = False
     sku: Skus = None
     ship_to: ShipTo = None
     replacement_id: ReplacementId = ""
@@ -76,6 +78,7 @@ class Options:
         return {
             "resolution": chosen[0] if chosen else None,
             "shipping": self.shipping,
+            "order_fees": self.order_fees,
             "skus": parse_skus(self.sku),
             "address": read_address(self.ship_to),
             "replacement_id": self.replacement_id,

@@ -153,6 +153,8 @@ def _resolve_parcel(resolution):
         problem=action.reason or None,
         lines=_lines(action),
         restock=action.restock,
+        shipping=action.shipping,
+        order_fees=action.order_fees,
         earlier_refunds=action.earlier_refunds,
     )
 
@@ -168,7 +170,13 @@ def _settle_return(resolution):
 
 
 def _resolve_replacement(resolution):
-    return lambda order, *_: c.ResolveCancelledReplacement(order, resolution=resolution)
+    return lambda order, action, _: c.ResolveCancelledReplacement(
+        order,
+        resolution=resolution,
+        shipping=action.shipping,
+        order_fees=action.order_fees,
+        earlier_refunds=action.earlier_refunds,
+    )
 
 
 def _by_number(command):

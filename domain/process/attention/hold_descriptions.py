@@ -31,13 +31,14 @@ from orderwright.domain.process.payments.balance import (
 from orderwright.domain.process.payments.capture_amounts import value_ordered, value_remaining
 from orderwright.domain.process.payments.refunds import is_refunded_in_full
 from orderwright.domain.process.recovery.lost_shipments import have_all_goods_left, unrecorded_parcels
+from orderwright.domain.process.returns import compensation_advice, found_parcels
 from orderwright.domain.process.shops.changes import conflict_hold_label
 from orderwright.domain.values import format_money
 
 
 def hold_label(hold: Hold) -> str:
     """Return the hold in words. Its name precedes its reason if they differ, and a built-in name stands alone."""
-    if hold.name in {STATUS_HOLD, *fraud_alerts.HOLD_NAMES.values()}:
+    if hold.name in {STATUS_HOLD, found_parcels.HOLD_NAME, *fraud_alerts.HOLD_NAMES.values()}:
         return hold.name.replace("-", " ")
     if hold.reason is HoldReason.SHOP_CHANGE and hold.name.startswith("shop-"):
         return conflict_hold_label(hold.name)
@@ -54,6 +55,8 @@ def hold_cause(view: OrderView, name: str) -> str:  # noqa: PLR0911 - one case p
     if in_shop and hold.is_named and hold.reason is HoldReason.SHOP_CHANGE:  # the shop connector names its holds
         causes = {conflict.hold: conflict.description for conflict in view.process.shop.conflicts}
         return f"the order is {in_shop.reason}" if name == STATUS_HOLD and in_shop.reason else causes.get(name, "")
+    if name == found_parcels.HOLD_NAME and found_parcels.has_original_arrived(view):
+        return "the parcel that this order replaces has arrived after all"
     if hold.rule_reason or not _is_identified_by_reason(hold):  # `rule_reason` comes from the shop's hold rule
         return hold.rule_reason or fraud_alerts.hold_cause(view, name)
     reason = hold.reason
@@ -93,6 +96,9 @@ def hold_advice(view: OrderView, name: str) -> Advice:  # noqa: C901, PLR0911, P
     lost_shipments = unrecorded_parcels(view)
     if lost_shipments and reason is not HoldReason.RECOVERY:
         return _lost_shipment_advice(view, lost_shipments[0], release)
+    is_stoppable_replacement = view.originals and cancel and reason is not HoldReason.RECOVERY
+    if is_stoppable_replacement and (stop := compensation_advice.for_held_replacement(view, holds[name], release)):
+        return stop
     in_shop = view.process.shop.last_read
     if name == STATUS_HOLD and in_shop and in_shop.status in ENDED and cancel:
         return "Cancel the rest of the order. If it must ship, restore it in the shop; this hold then ends.", cancel

@@ -97,6 +97,7 @@ class Condition(StrEnum):
     GOODS_ARE_BACK = auto()
     UNRELATED_REFUND_AND_GOODS_BACK = auto()
     NOT_CAPTURED_AND_GOODS_BACK = auto()
+    ORIGINAL_ARRIVED = auto()
 
     @property
     def clause(self) -> str:
@@ -114,6 +115,7 @@ class Action(Struct, frozen=True, omit_defaults=True):
     - `amount`: what to refund or record as paid. To dismiss or settle, it is what the operator must first pay back.
     - `units`: the goods to refund or reship. A report of a shipment takes the units that really left instead.
     - `needs_tracking`: the parcel has no label, so a report of its shipment needs a tracking number.
+    - `shipping`, `order_fees`: a refund of goods includes these charges.
     - `then_dismiss`: the item stays listed after this action, until the operator dismisses it.
     """
 
@@ -137,6 +139,8 @@ class Action(Struct, frozen=True, omit_defaults=True):
     restock: bool = False
     when: Condition | None = None
     then_dismiss: bool = False
+    shipping: bool = False
+    order_fees: bool = False
 
     @property
     def command(self) -> str:
@@ -156,6 +160,8 @@ class Action(Struct, frozen=True, omit_defaults=True):
             "lines": " ".join(f"--line {units.line}:{units.quantity}" for units in self.units),
             "earlier": f"--earlier-refunds {self.earlier_refunds}" if self.earlier_refunds else "",
             "tracking": "--tracking NUMBER" if self.needs_tracking else "",
+            "shipping": "--shipping" if self.shipping else "",
+            "fees": "--order-fees" if self.order_fees else "",
             "restock": "--restock" if self.restock else "",
             "warehouse": self.warehouse or "WAREHOUSE",
             "sku": shell_quote_id(self.sku),
@@ -260,6 +266,7 @@ _CLAUSES = {
     Condition.EDITED_AFTER_BACKUP: "the order lacks an edit that was made after the backup",
     Condition.PAID_ELSEWHERE: "the customer has paid that amount another way",
     Condition.REFUND_WAS_PAID: "the customer already got this refund",
+    Condition.ORIGINAL_ARRIVED: "the lost goods have reached the customer after all",
     Condition.NOT_CAPTURED: "the original goods were paid elsewhere or written off",
     Condition.GOODS_ARE_BACK: "the goods are back and sellable, and no count or adjustment has added them to the stock",
     Condition.UNRELATED_REFUND_AND_GOODS_BACK: "the earlier refund was for something else, and you can restock the goods",
@@ -290,7 +297,9 @@ _COMMANDS = {
     ActionName.RECORD_LOST: "orders parcel {order} {parcel} lost",
     ActionName.RECORD_RETURNED: "orders parcel {order} {parcel} returned",
     ActionName.RESHIP_PARCEL: "parcels reship {order} {parcel_option} {problem} {lines} {earlier} {restock}",
-    ActionName.REFUND_PARCEL: "parcels refund {order} {parcel_option} {problem} {lines} {earlier} {restock}",
+    ActionName.REFUND_PARCEL: (
+        "parcels refund {order} {parcel_option} {problem} {lines} {shipping} {fees} {earlier} {restock}"
+    ),
     ActionName.CLOSE_PARCEL: "parcels close {order} {parcel_option} {lines} {restock}",
     ActionName.RETURN_UNBILLED: "returns create {order} --all --unbilled",
     ActionName.APPROVE_RETURN: "returns approve {order} {number}",
@@ -301,8 +310,8 @@ _COMMANDS = {
     ActionName.REFUND_RETURN: "returns settle {order} {number} --refund {earlier}",
     ActionName.EXCHANGE_RETURN: "returns settle {order} {number} --exchange {earlier}",
     ActionName.CLOSE_RETURN: "returns settle {order} {number} --no-refund",
-    ActionName.REFUND_REPLACEMENT: "returns resolve-cancelled {order} --refund",
-    ActionName.RESEND_REPLACEMENT: "returns resolve-cancelled {order} --exchange",
+    ActionName.REFUND_REPLACEMENT: "returns resolve-cancelled {order} --refund {shipping} {fees} {earlier}",
+    ActionName.RESEND_REPLACEMENT: "returns resolve-cancelled {order} --exchange {earlier}",
     ActionName.CLOSE_REPLACEMENT: "returns resolve-cancelled {order} --no-refund",
     ActionName.RETRY_STEP: "steps retry {order} {step} {parcel_option}",
     ActionName.COMPLETE_STEP: "steps complete {order} {step} {parcel_option}",

@@ -1,6 +1,6 @@
 """Combine the state of an order, its payment, its parcels and its returns in one object."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from functools import reduce
 from typing import assert_never
@@ -77,6 +77,9 @@ class OrderView(Struct, frozen=True, kw_only=True):
 
     No event shows that the customer's data was erased, so the needs-attention queries set `is_erased`. If it is set,
     the rules change only the advice text; `after_erasure` removes the actions that need that data.
+
+    The advice for a replacement depends on its `originals`: the order that it replaces, and so on up to the one that
+    was paid for. Queries and commands load them. Steps do not need them.
     """
 
     order_id: str
@@ -87,6 +90,7 @@ class OrderView(Struct, frozen=True, kw_only=True):
     fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
     versions: Mapping[str, int] = field(default_factory=dict)
     is_erased: bool = False
+    originals: tuple["OrderView", ...] = ()
 
     @property
     def placed(self) -> orders.OrderPlaced:
@@ -102,6 +106,10 @@ class OrderView(Struct, frozen=True, kw_only=True):
     def paid_order_id(self) -> str:
         """Return the ID of the order that the customer paid for: this one, unless it is a replacement."""
         return self.returns.link.paid_order_id if self.returns.link else self.order_id
+
+    def paid_order(self) -> "OrderView":
+        """Return the last of the `originals`, or this order if it has none."""
+        return self.originals[-1] if self.originals else self
 
     def is_free_replacement(self) -> bool:
         """Return whether this is a replacement order to which no edit has added a price."""
@@ -145,6 +153,16 @@ class OrderView(Struct, frozen=True, kw_only=True):
     def undelivered(self) -> frozenset[str]:
         """Return the IDs of the parcels that were lost or returned to the sender."""
         return frozenset(p.created.fulfillment_id for p in self.fulfillments.values() if p.undelivered and p.created)
+
+
+def with_originals(view: OrderView, load: Callable[[str], OrderView]) -> OrderView:
+    """Return the view with its `originals`. `load` returns an order by its ID."""
+    originals = []
+    link = view.returns.link
+    while link:
+        originals.append(load(link.order_id))
+        link = originals[-1].returns.link
+    return replace(view, originals=tuple(originals)) if originals else view
 
 
 def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> OrderView:

@@ -152,6 +152,7 @@ class ShopConnection(Struct, frozen=True, kw_only=True):
     last_read: ShopOrderRead | None = None
     refunded: int = 0  # the total of the shop's refunds
     itemized: int = 0  # the part of that total which names lines or shipping
+    refunds: tuple[ShopRefundRecorded, ...] = ()
     reports: tuple[ParcelReported, ...] = ()
     conflicts: tuple[ShopConflictDetected, ...] = ()
 
@@ -173,7 +174,12 @@ def evolve(shop: ShopConnection, event: ShopEvent) -> ShopConnection:
         case ShopOrderRead():
             return replace(shop, last_read=event)
         case ShopRefundRecorded():
-            return replace(shop, refunded=shop.refunded + event.amount.amount, itemized=shop.itemized + event.itemized)
+            return replace(
+                shop,
+                refunded=shop.refunded + event.amount.amount,
+                itemized=shop.itemized + event.itemized,
+                refunds=(*shop.refunds, event),
+            )
         case ParcelReported():
             return replace(shop, reports=(*shop.reports, event))
         case ShopConflictDetected():

@@ -276,19 +276,19 @@ def price(view: OrderView, units: Sequence[Units], shipping: int = 0) -> int:
 
     def total(quantities: Counter[int], fee: int) -> int:
         goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
-        return placed.round_down(goods + fee + _refunded_shipping(view))
+        return placed.round_down(goods + fee + refunded_shipping(view))
 
     before = refunded_units(view)
     return total(before + Counter({item.line: item.quantity for item in units}), shipping) - total(before, 0)
 
 
-def _refunded_shipping(view: OrderView) -> int:
+def refunded_shipping(view: OrderView) -> int:
     return sum([refund.shipping for refund in _approved_refunds(view)])
 
 
 def refundable_shipping(view: OrderView) -> int:
     """Return the shipping cost that is not yet refunded. Raises `CommandRefused` if there is none."""
-    refundable = view.placed.shipping.amount - _refunded_shipping(view)
+    refundable = view.placed.shipping.amount - refunded_shipping(view)
     if not refundable:
         raise CommandRefused(
             "there is no shipping fee to refund: shipping was not charged or is already refunded", field="shipping"

@@ -1,47 +1,29 @@
-"""The needs-attention items for lost parcels, open returns and cancelled replacements."""
+"""The needs-attention items for lost and found parcels, open returns and cancelled replacements."""
 
 from collections.abc import Iterator
-
-from msgspec.structs import replace
 
 from orderwright.domain.bundles import as_ordered
 from orderwright.domain.event_summary_formatting import format_count, format_units
 from orderwright.domain.outside_text import code_in_words
-from orderwright.domain.process.core.attention_item import Action, ActionName, Condition, Item, Kind, dismiss_action
+from orderwright.domain.process.core.attention_item import Action, ActionName, Item, Kind, dismiss_action
 from orderwright.domain.process.core.order_view import OrderView
-from orderwright.domain.process.payments.balance import balance, refunded_by_amount
-from orderwright.domain.process.returns import compensation_advice, earlier_refunds, eligibility
+from orderwright.domain.process.returns import compensation_advice, eligibility, found_parcels, refund_coverage
 from orderwright.domain.returns import ReturnStatus
 
 
 def undelivered_items(view: OrderView) -> Iterator[Item]:
     """Yield lost and returned parcels until claims or refunds cover their goods, by line or by amount."""
-    parcels = {
-        n: parcel for n, parcel in sorted(view.fulfillments.items()) if parcel.undelivered and parcel.handed_over
-    }
-    if not parcels:
-        return
-    lines = {line.number: line for line in view.placed.lines}
-    refunded_units = earlier_refunds.refunded_by_line(view)
-    # Refunds that name no goods, and what external refunds and lost disputes took back. They cover the first parcels.
-    money_back = refunded_by_amount(view) + balance(view).shortfall
     approved = {n: item.reserved() for n, item in view.returns.billed().items() if item.status is ReturnStatus.APPROVED}
-    for number, parcel in parcels.items():
-        claimable = eligibility.claimable_units(view, number)
-        # Also count the units in approved returns, which can be waiting for goods that the customer never got.
-        unresolved = eligibility.unclaimed_units(view, number) & sum(approved.values(), claimable)
-        units = unresolved - refunded_units
-        refunded_units -= unresolved
-        value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
-        is_refunded_by_amount = money_back and money_back >= value
-        if not units or is_refunded_by_amount:
-            money_back -= value
+    for number, coverage in sorted(refund_coverage.of_undelivered_parcels(view).items()):
+        if not coverage.uncovered:
             continue
-        if blocking := [n for n, reserved in approved.items() if reserved & (unresolved - claimable)]:
+        parcel = view.fulfillments[number]
+        in_returns = coverage.unresolved - eligibility.claimable_units(view, number)
+        if blocking := [n for n, reserved in approved.items() if reserved & in_returns]:
             advice = f"Return {blocking[-1]} includes its goods. Cancel that return, then return to this item."
             actions: tuple[Action, ...] = (Action(ActionName.CANCEL_RETURN, view.order_id, number=blocking[-1]),)
         else:
-            advice, actions = compensation_advice.for_parcel(view, number, units)
+            advice, actions = compensation_advice.for_parcel(view, number, coverage)
         dismiss = dismiss_action(view, f"parcel-{number}")
         yield Item(
             kind=Kind.UNDELIVERED,
@@ -50,7 +32,27 @@ def undelivered_items(view: OrderView) -> Iterator[Item]:
             problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
             action=advice,
             actions=actions if dismiss in actions else (*actions, dismiss),
-            amount=view.money(value),
+            amount=view.money(refund_coverage.goods_value(view, coverage.uncovered)),
+        )
+
+
+def found_parcel_items(view: OrderView) -> Iterator[Item]:
+    """Yield the refunds and shipped replacements for goods that have reached the customer after all."""
+    problems = {
+        f"found-{number}": f"Parcel {number} was delivered after it was refunded"
+        for number, parcel in eligibility.shipped_parcels(view).items()
+        if parcel.undelivered_at and found_parcels.is_refunded(view, number)
+    }
+    if found_parcels.is_duplicate(view):
+        problems["found-original"] = "The original goods were delivered, but this replacement was shipped or refunded"
+    for key, problem in problems.items():
+        yield Item(
+            kind=Kind.UNDELIVERED,
+            key=key,
+            tag="delivered after all",
+            problem=problem,
+            action="Ask the customer to return the goods or to pay for them, or accept the loss; then dismiss this item.",
+            actions=(dismiss_action(view, key),),
         )
 
 
@@ -95,16 +97,14 @@ def return_items(view: OrderView) -> Iterator[Item]:
 
 
 def cancelled_replacement_items(view: OrderView) -> Iterator[Item]:
-    """Ask what the customer gets instead. After an erasure, `after_erasure` drops `resend`, which needs the address."""
-    if owed := eligibility.cancelled_replacement_units(view):
-        names = (ActionName.REFUND_REPLACEMENT, ActionName.RESEND_REPLACEMENT, ActionName.CLOSE_REPLACEMENT)
-        refund, resend, close = (Action(name, view.order_id) for name in names)
-        or_resend = "" if view.is_erased else " send another replacement,"
+    """Ask what the customer gets instead of the cancelled units of a replacement."""
+    if owed := found_parcels.owed_for_cancellation(view):
+        advice, actions = compensation_advice.for_cancelled_replacement(view, owed)
         yield Item(
             kind=Kind.RETURN,
             key="replacement-cancelled",
             tag="replacement cancelled",
             problem=f"The replacement was cancelled: {format_units(eligibility.units_of(view, owed))}",
-            action=f"Refund the original payment,{or_resend} or record that nothing is owed.",
-            actions=(refund, resend, close, replace(close, when=Condition.NOT_CAPTURED)),
+            action=advice,
+            actions=actions,
         )

@@ -22,6 +22,7 @@ from orderwright.domain.order.editing import with_names
 from orderwright.domain.personal import Sealed
 from orderwright.domain.process.core.context import Changes, on_order
 from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.returns.eligibility import units_of
 from orderwright.domain.process.shipping.parcels import shipped_parcel_details
 from orderwright.domain.process.shops.changes import can_still_ship
 from orderwright.domain.returns import ReplacementLinked, ReturnSettled
@@ -105,6 +106,14 @@ def paid_quantities(view: OrderView, paid: OrderView, units: Sequence[Units]) ->
                 f"{decode_id(paid.order_id)}"
             )
     return by_line(component_units(paid.placed.bundles, [(item.line, item.quantity) for item in ordered]))
+
+
+def priced_quantities(view: OrderView, quantities: Counter[int]) -> Counter[int]:
+    """Return the `paid_quantities` of these quantities, or none if some have no price of their own."""
+    try:
+        return paid_quantities(view, view.paid_order(), units_of(view, quantities))
+    except CommandRefused:
+        return Counter()
 
 
 def hold_replacements(replacements: Iterable[OrderView], cause: str, by: str, now: datetime) -> Changes:

@@ -18,8 +18,8 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.core.context import Changes, on_returns
 from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.payments import lost_refunds, refunds
-from orderwright.domain.process.payments.balance import refunded_at_provider, refunded_by_amount
-from orderwright.domain.process.returns import earlier_refunds
+from orderwright.domain.process.payments.balance import balance, refunded_at_provider, refunded_by_amount
+from orderwright.domain.process.returns import earlier_refunds, order_charges, refund_coverage
 from orderwright.domain.process.returns.eligibility import shipped_units, units_of
 from orderwright.domain.process.returns.replacement import Replacement, paid_quantities, place_replacement
 from orderwright.domain.returns import EarlierRefunds, Resolution, ReturnCredited, ReturnSettled
@@ -28,7 +28,7 @@ from orderwright.domain.values import Units, by_line, format_money
 
 
 class Terms(Struct, frozen=True, kw_only=True):
-    """An operator's settlement. A refund is reduced by `fee` (in minor units), and includes the shipping if `shipping`.
+    """An operator's settlement. A refund is reduced by `fee` (in minor units), and can include the order's charges.
 
     `request_id` identifies a request that has an idempotency key, so that its repetition after a restore is recognized.
     """
@@ -36,6 +36,7 @@ class Terms(Struct, frozen=True, kw_only=True):
     resolution: Resolution
     fee: int = 0
     shipping: bool = False
+    order_fees: bool = False
     earlier_refunds: EarlierRefunds | None = None  # without a choice, an earlier refund makes `settle` refuse
     replacement: Replacement | None = None
     request_id: str = ""
@@ -64,7 +65,7 @@ def settle(view: OrderView, paid: OrderView, number: int, terms: Terms) -> Chang
     if not changes or terms.resolution is Resolution.NONE:
         return changes
     _require_known_payment(paid)
-    covered = _covered_by_earlier_refunds(view, paid, quantities, terms.earlier_refunds)
+    covered = _covered_by_earlier_refunds(view, paid, number, terms.earlier_refunds)
     settled = replace(settled, units=units_of(view, quantities - covered), already_refunded=units_of(view, covered))
     _require_uncompensated(view, quantities - covered)
     if terms.replacement:
@@ -82,8 +83,14 @@ def could_deduct(view: OrderView, paid: OrderView, settled: ReturnSettled) -> bo
     """Return whether there are earlier refunds that would have reduced this compensation."""
     if settled.resolution is Resolution.NONE or (settled.refunded and not settled.refunded.amount):
         return False
-    refunded_units = earlier_refunds.refunded_by_line(view) & by_line(settled.units)
-    return bool(refunded_units or paid.placed.round_down(earlier_refunds.unitemized(paid)))
+    units, amount = _deductible(view, paid, settled.number, EarlierRefunds.DEDUCT)
+    return bool(units or paid.placed.round_down(amount))
+
+
+def left_to_refund(paid: OrderView) -> int:
+    """Return the most that a return can refund without giving back more than the customer has paid."""
+    money = balance(paid)
+    return max(0, min(refunds.refundable_amount(paid), money.net_paid - money.owed))
 
 
 def refunded_before_restore(paid: OrderView, units: Iterable[Units], request_id: str) -> int:
@@ -103,12 +110,29 @@ def _require_known_payment(paid: OrderView) -> None:
         )
 
 
+def _coverage_start(view: OrderView, number: int) -> datetime | None:
+    claim = view.returns.by_number[number].claim
+    return refund_coverage.start_for_claim(view, claim.parcel) if claim else None
+
+
+def _deductible(
+    view: OrderView, paid: OrderView, number: int, choice: EarlierRefunds | None
+) -> tuple[Counter[int], int]:
+    """Return the refunded units, and the amount refunded without naming goods, that can be for this return's goods."""
+    since = _coverage_start(view, number)
+    units = refund_coverage.units_since(view, since) & view.returns.by_number[number].to_settle()
+    amount = refund_coverage.amount_since(paid, since)
+    if choice is EarlierRefunds.DEDUCT and not (units or amount):
+        # The operator can only mean an older refund, for example because the shipment was reported late.
+        amount = earlier_refunds.unitemized(paid)
+    return units, amount
+
+
 def _covered_by_earlier_refunds(
-    view: OrderView, paid: OrderView, quantities: Counter[int], choice: EarlierRefunds | None
+    view: OrderView, paid: OrderView, number: int, choice: EarlierRefunds | None
 ) -> Counter[int]:
     """Return the units that count as already refunded. Only the operator knows what an earlier refund was for."""
-    units = earlier_refunds.refunded_by_line(view) & quantities
-    amount = earlier_refunds.unitemized(paid)  # refunded without naming goods
+    units, amount = _deductible(view, paid, number, choice)
     in_shop = earlier_refunds.refunded_in_shop(paid)  # a change in the shop that suggests a refund of an unknown amount
     if in_shop and choice is not EarlierRefunds.IGNORE and not (units or amount):
         raise CommandRefused(
@@ -146,11 +170,8 @@ def _require_uncompensated(view: OrderView, quantities: Counter[int]) -> None:
 
 def _require_replaceable(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Terms) -> None:
     """Refuse a replacement of goods that are refunded, or from which an earlier refund is to be deducted."""
-    amount = earlier_refunds.unitemized(paid)  # refunded without naming goods
-    fulfilled = by_line(units for parcel in paid.fulfillments.values() if parcel.handed_over for units in parcel.units)
-    not_refunded = units_of(paid, fulfilled - refunds.refunded_units(paid))
-    # A refund that names no goods certainly covers these only if it covers all the shipped goods that remain.
-    if not settled.units or (amount and amount >= refunds.price(paid, not_refunded)):
+    _, amount = _deductible(view, paid, settled.number, terms.earlier_refunds)
+    if not settled.units or refund_coverage.covers_all_goods(paid, _coverage_start(view, settled.number)):
         raise CommandRefused(
             "these goods are already refunded, so they cannot be replaced for free; the customer must place a "
             "new order to get them"
@@ -169,7 +190,12 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     placed = paid.placed
     units = units_of(paid, paid_quantities(view, paid, settled.units))
     shipping = refunds.refundable_shipping(paid) if terms.shipping else 0
-    value = refunds.price(paid, units, shipping)
+    order_fees = order_charges.not_refunded(paid).order_fees if terms.order_fees else 0
+    if terms.order_fees and not order_fees:
+        raise CommandRefused("the order has no fees, or they are already refunded", field="order_fees")
+    if order_fees and not (units or shipping):
+        raise CommandRefused("these goods are already refunded; refund the fees as an amount", field="order_fees")
+    value = refunds.price(paid, units, shipping + order_fees)
     if terms.fee > value:
         raise CommandRefused(
             f"the fee must not exceed the refund of {format_money(paid.money(value))}, because the fee is "
@@ -184,9 +210,12 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
     due = value - terms.fee
     external = 0  # deducted for refunds at the provider and lost disputes
     own = 0  # deducted for the shop's other refunds that named no goods
-    if terms.earlier_refunds is EarlierRefunds.DEDUCT:
-        external = placed.round_down(min(due, refunded_at_provider(paid)))
-        own = placed.round_down(min(due - external, refunded_by_amount(paid)))
+    if terms.earlier_refunds is not EarlierRefunds.IGNORE:
+        _, amount = _deductible(view, paid, settled.number, terms.earlier_refunds)
+        # A refund from before the shipment counts only as far as the rest of the payment cannot cover this one.
+        amount = min(due, max(amount, due - left_to_refund(paid)))
+        external = placed.round_down(min(amount, refunded_at_provider(paid)))
+        own = placed.round_down(min(amount - external, refunded_by_amount(paid)))
     elif already_paid := refunded_before_restore(paid, units, terms.request_id):
         external = min(due, already_paid, refunded_at_provider(paid))
     return ReturnCredited(
@@ -198,6 +227,7 @@ def _credit(view: OrderView, paid: OrderView, settled: ReturnSettled, terms: Ter
         deducted=own,
         deducted_external=external,
         fee=terms.fee,
+        order_fees=order_fees,
         at=terms.at,
     )
 
@@ -216,7 +246,7 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
             "refund. If the capture is pending, try again later. If the amount was paid elsewhere or written "
             "off, settle without a refund"
         )
-    limit = refunds.refundable_amount(paid)  # at the gateway, and paid elsewhere
+    limit = refunds.refundable_amount(paid)
     if credit.amount.amount > limit:
         raise CommandRefused(
             f"cannot refund {format_money(credit.amount)}, because only {format_money(paid.money(limit))} of "
@@ -227,7 +257,7 @@ def _refund(paid: OrderView, credit: ReturnCredited, reason: RefundReason, terms
         paid,
         lines=list(quantities.items()),
         shipping=terms.shipping,
-        deduction=terms.fee + credit.deducted + credit.deducted_external,
+        deduction=refunds.price(paid, credit.units, credit.shipping) - credit.amount.amount,  # order fees lower it
         request_digest=_request_digest(credit.units, terms.request_id),
         reason=reason,
         by=terms.by,

@@ -8,7 +8,12 @@ from msgspec import to_builtins
 from orderwright.application.concurrency.batches import batches
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache
-from orderwright.application.projections.order_problems import ROUTINE_BY_CONTENT, dated_items, is_routine
+from orderwright.application.projections.order_problems import (
+    ROUTINE_BY_CONTENT,
+    dated_items,
+    is_routine,
+    linked_orders,
+)
 from orderwright.application.projections.projection import Projection, SqlRowStore, Table
 from orderwright.domain.streams import ORDER_CATEGORIES
 from orderwright.infrastructure.postgres.queries import load
@@ -44,6 +49,21 @@ class Attention(Projection):
             self._refresh(store, order_ids, up_to=events[-1].position)
 
     def _refresh(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> None:
+        histories: dict[str, list[RecordedEvent]] = {}
+        while order_ids:
+            found = self._read(store, order_ids, up_to=up_to)
+            histories |= found
+            order_ids = sorted(set[str]().union(*map(linked_orders, found.values())) - histories.keys())
+        rows = []
+        for order_id, history in histories.items():
+            for item, since in dated_items(order_id, histories):
+                texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
+                amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
+                rows.append((order_id, *texts, *amount, since, history[0].position, to_builtins(item.actions)))
+        store.execute(_SQL["clear"], {"orders": list(histories)}, prepare=False)
+        store.insert(self.items, rows)
+
+    def _read(self, store: SqlRowStore, order_ids: list[str], *, up_to: int) -> dict[str, list[RecordedEvent]]:
         arguments = {"orders": order_ids, "up_to": up_to}
         histories, streams = defaultdict[str, list[RecordedEvent]](list), StreamNameCache()
         stored = store.execute(_SQL["histories"], arguments, binary=True)
@@ -54,11 +74,4 @@ class Attention(Projection):
                     position=position, stream=stream, version=version, event=event, meta=_NO_META, recorded_at=at
                 )
             )
-        rows = []
-        for order_id, history in histories.items():
-            for item, since in dated_items(order_id, history):
-                texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
-                amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
-                rows.append((order_id, *texts, *amount, since, history[0].position, to_builtins(item.actions)))
-        store.execute(_SQL["clear"], arguments, prepare=False)
-        store.insert(self.items, rows)
+        return histories

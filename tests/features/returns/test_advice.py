@@ -32,13 +32,22 @@ class LackedUnits(Facts):
 def test_an_earlier_refund_is_deducted_from_that_of_a_lost_parcel(lost):
     lost.do(c.RefundOrder("o1", amount=300))
     assert Clerk(lost).work_through("o1") == []
-    assert lost.amounts("refunds") == [300, 3700]
+    assert lost.amounts("refunds") == [300, 4199]
 
 
-def test_an_unrelated_refund_is_not_deducted(lost):
+def test_an_unrelated_refund_is_not_deducted(stocked):
+    stocked.submit()
+    stocked.ship(outcome="lost", lines={1: 3})
+    stocked.ship()
+    stocked.do(c.RefundOrder("o1", amount=300))
+    assert Clerk(stocked, UnrelatedRefund()).work_through("o1") == []
+    assert stocked.amounts("refunds") == [300, 1000]
+
+
+def test_a_total_loss_refunds_the_rest_of_the_payment_after_an_unrelated_refund(lost):
     lost.do(c.RefundOrder("o1", amount=300))
     assert Clerk(lost, UnrelatedRefund()).work_through("o1") == []
-    assert lost.amounts("refunds") == [300, 4000]
+    assert lost.amounts("refunds") == [300, 4199]
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -47,7 +56,7 @@ def test_the_refunded_units_of_a_lost_parcel_are_neither_refunded_again_nor_resh
     assert Clerk(lost, random=Random(seed)).work_through("o1") == []
     replacement = lost.view("o1-R1").order.placed
     resent = [(line.sku, line.quantity) for line in replacement.lines] if replacement else []
-    assert (sum(lost.amounts("refunds")), resent) in [(4000, []), (333, [("cup", 2), ("pot", 1)])]
+    assert (sum(lost.amounts("refunds")), resent) in [(4499, []), (333, [("cup", 2), ("pot", 1)])]
 
 
 def test_an_earlier_refund_is_deducted_from_that_of_a_return(delivered):
@@ -138,15 +147,11 @@ def test_a_lost_parcel_that_was_written_off_is_not_refunded(stocked):
 
 
 def test_a_returned_replacement_of_goods_that_were_paid_elsewhere_is_settled_without_a_refund(stocked):
-    class PaidElsewhere(Facts):
-        def is_true(self, action):
-            return action.when is Condition.NOT_CAPTURED
-
     ship_and_collect(stocked, "elsewhere")
     stocked.take_back("o1", {2: 1}, resolution="replace")
     stocked.ship("o1-R1")
     receive_return(stocked, "o1-R1")
-    assert Clerk(stocked, PaidElsewhere()).work_through("o1-R1") == []
+    assert Clerk(stocked).work_through("o1-R1") == []
 
 
 def test_a_return_of_unpaid_goods_waits_for_their_payment(stocked):
@@ -174,18 +179,19 @@ def test_the_goods_of_a_returned_parcel_are_restocked_once(stocked, seed, earlie
         stocked.do(c.RefundOrder("o1", amount=earlier))
     assert Clerk(stocked, GoodsAreBack(), Random(seed)).work_through("o1") == []
     is_reshipped = stocked.view("o1-R1").order.placed is not None
-    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (6, 0 if is_reshipped else 4000)
+    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (6, 0 if is_reshipped else 4499)
     with pytest.raises(CommandRefused):
         stocked.do(c.ResolveParcel("o1", resolution="none", restock=True))
 
 
 def test_a_returned_parcel_is_restocked_and_refunded_in_full_after_an_unrelated_refund(stocked):
     stocked.submit()
-    stocked.ship(outcome="returned")
+    stocked.ship(outcome="returned", lines={1: 3})
+    stocked.ship()
     stocked.do(c.RefundOrder("o1", amount=300))
     facts = GoodsAreBack(Condition.UNRELATED_REFUND, Condition.UNRELATED_REFUND_AND_GOODS_BACK)
     assert Clerk(stocked, facts).work_through("o1") == []
-    assert (stocked.stock("cup").on_hand, stocked.amounts("refunds")) == (6, [300, 4000])
+    assert (stocked.stock("cup").on_hand, stocked.amounts("refunds")) == (6, [300, 1000])
 
 
 def test_a_returned_parcel_that_was_written_off_is_restocked_without_a_refund(stocked):
@@ -211,6 +217,6 @@ def test_restocking_a_returned_parcel_does_not_refund_a_refunded_unit_again(stoc
     stocked.ship(outcome="returned")
     stocked.do(c.RefundOrder("o1", lines={1: 1}))
     assert Clerk(stocked, GoodsAreBack()).work_through("o1") == []
-    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (5, 4000)
+    assert (stocked.stock("cup").on_hand, sum(stocked.amounts("refunds"))) == (5, 4499)
     stocked.do(c.ResolveParcel("o1", resolution="none", restock=True))
     assert stocked.stock("cup").on_hand == 6

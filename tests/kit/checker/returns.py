@@ -128,6 +128,7 @@ def _amounts(evidence: Evidence, paid_by: dict[str, str]) -> Findings:
         due = (
             price
             + credit.data["shipping"]
+            + credit.data.get("order_fees", 0)
             - event.data["fee"]
             - credit.data["deducted"]
             - credit.data["deducted_external"]

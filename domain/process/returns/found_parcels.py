@@ -1,0 +1,86 @@
+"""Recognize a lost or returned parcel that reached the customer after all, so that its compensation is not due."""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from datetime import datetime
+from itertools import pairwise
+
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.process.core.context import Changes, on_order
+from orderwright.domain.process.core.order_view import OrderView
+from orderwright.domain.process.returns import eligibility, refund_coverage
+from orderwright.domain.process.shops.changes import can_still_ship
+from orderwright.domain.returns import ParcelProblem, Resolution, Return
+
+HOLD_NAME = "original-delivered"
+
+
+def has_original_arrived(view: OrderView) -> bool:
+    """Return whether this is a replacement for goods that the customer now has."""
+    return any(_has_arrived(original, item) for original, item in _replaced_returns(view))
+
+
+def replaces_lost_goods(view: OrderView) -> bool:
+    return any(item.reason == ParcelProblem.LOST and not item.received() for _, item in _replaced_returns(view))
+
+
+def owed_for_cancellation(view: OrderView) -> Counter[int]:
+    """Return the cancelled units of a replacement that still need a settlement."""
+    return Counter() if has_original_arrived(view) else eligibility.cancelled_replacement_units(view)
+
+
+def is_refunded(view: OrderView, parcel: int) -> bool:
+    """Return whether the parcel arrived after a refund for its loss."""
+    claims = [item for item in view.returns.by_number.values() if item.claim and item.claim.parcel == parcel]
+    by_claim = any(_has_refund(item) and _has_arrived(view, item) for item in claims)
+    return by_claim or refund_coverage.was_refunded_while_missing(view, parcel)
+
+
+def is_duplicate(view: OrderView) -> bool:
+    """Return whether the customer has the original goods, and also this replacement's goods or a refund for them."""
+    if not has_original_arrived(view):
+        return False
+    return bool(eligibility.returnable_units(view)) or any(map(_has_refund, view.returns.by_number.values()))
+
+
+def unneeded_replacements(view: OrderView) -> list[str]:
+    """Return the IDs of the replacements for this order's parcels that have arrived after all."""
+    settlements = [item.settlement for item in view.returns.by_number.values() if _has_arrived(view, item)]
+    return [settled.replacement_id for settled in settlements if settled and settled.replacement_id]
+
+
+def hold_unneeded_replacements(
+    before: OrderView, view: OrderView, replacements: Mapping[str, OrderView], by: str, now: datetime
+) -> Changes:
+    """Hold the unshipped replacements, and theirs in turn, of the parcels that have arrived since `before`."""
+    order_ids = [order_id for order_id in unneeded_replacements(view) if order_id not in unneeded_replacements(before)]
+    changes: Changes = ()
+    while order_ids:
+        replacement = replacements[order_ids.pop()]
+        order_ids += replacement.returns.replacement_ids()
+        if can_still_ship(replacement):
+            changes += on_order(replacement, PlaceHold(reason=HoldReason.OTHER, name=HOLD_NAME, note="", by=by, at=now))
+    return changes
+
+
+def _replaced_returns(view: OrderView) -> Iterator[tuple[OrderView, Return]]:
+    """Yield each of a replacement's originals, with its return or claim that led to the replacement."""
+    for replacement, original in pairwise((view, *view.originals)):
+        if link := replacement.returns.link:
+            yield original, original.returns.by_number[link.number]
+
+
+def _has_arrived(view: OrderView, item: Return) -> bool:
+    """Return whether the goods of a claim were delivered after it, and have not come back to the warehouse."""
+    claim = item.claim
+    if not (claim and claim.parcel) or claim.problem is ParcelProblem.DAMAGED or item.received():
+        return False
+    parcel = view.fulfillments[claim.parcel]
+    if not (parcel.undelivered_at and parcel.delivered_at):
+        return False
+    is_for_missing_contents = bool(parcel.checks) and claim.at < parcel.undelivered_at
+    return claim.at <= parcel.delivered_at and not is_for_missing_contents
+
+
+def _has_refund(item: Return) -> bool:
+    return item.settlement is not None and item.settlement.resolution is Resolution.REFUND
