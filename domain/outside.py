@@ -223,6 +223,7 @@ class PaymentState(Struct, frozen=True, kw_only=True):
     - `expired`: the authorization ended by timeout, not by a cancellation.
     - `awaiting_customer`: the customer has not paid, but still can.
     - `fraud_alerts`: may omit a review that has been closed.
+    - `estimated_expiry`: set only for an open authorization whose expiry the provider does not report.
     """
 
     reference: str
@@ -233,6 +234,7 @@ class PaymentState(Struct, frozen=True, kw_only=True):
     refunds: tuple[RefundState, ...] = ()
     disputes: tuple[DisputeState, ...] = ()
     fraud_alerts: tuple[FraudAlertState, ...] = ()
+    estimated_expiry: datetime | None = None
 
 
 class PaymentStates(Struct, frozen=True, kw_only=True):

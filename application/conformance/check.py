@@ -64,6 +64,13 @@ class CheckSkipped(Exception):
     """Raised when a check does not apply to this configuration. The message gives the reason."""
 
 
+@dataclass(frozen=True, slots=True)
+class Observation:
+    """What a successful check has learned about the service. A check returns it for the report."""
+
+    text: str
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRunner:
     """Test data and assertion helpers for conformance checks.
@@ -239,7 +246,8 @@ class Check:
 class CheckResult:
     """The result of a check. The field names are JSON output keys.
 
-    `promise` is the check description. `came` is the actual outcome of a failed check, or the reason for a skip.
+    `promise` is the check description. `came` is the actual outcome of a failed check, the reason for a skip, or
+    the observation of a successful check.
     """
 
     state: Literal["ok", "fail", "skip"]
@@ -278,7 +286,7 @@ def describe(outcome: object) -> str:
 
 def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     try:
-        check.run(runner)
+        outcome = check.run(runner)
     except CheckFailed as failure:
         return CheckResult(state="fail", promise=check.description, expected=failure.expected, came=failure.actual)
     except CheckSkipped as skipped:
@@ -287,7 +295,9 @@ def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
         raise
     except Exception as error:  # noqa: BLE001 - any adapter error is a check failure
         return CheckResult(state="fail", promise=check.description, expected="a valid response", came=describe(error))
-    return CheckResult(state="ok", promise=check.description)
+    return CheckResult(
+        state="ok", promise=check.description, came=outcome.text if isinstance(outcome, Observation) else ""
+    )
 
 
 def _format_value(value: object) -> str:

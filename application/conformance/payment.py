@@ -1,7 +1,9 @@
 """Check that a payment gateway integration authorizes, captures, voids and refunds payments correctly."""
 
+from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
+from typing import Protocol
 
 from msgspec.structs import replace
 
@@ -10,6 +12,16 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Transient, Unavailable
 
 CONCURRENT_REQUESTS = 8
+
+
+class PaymentSandbox(Protocol):
+    """The test mode of a built-in payment provider."""
+
+    def test_token(self) -> str:
+        """Create a payment token that can be authorized repeatedly. Raise `Misconfigured` if the key does not allow it."""
+
+    def checks(self) -> Sequence[Check]:
+        """Return the checks of what the account supports."""
 
 
 def _authorize_request(runner: CheckRunner, amount: int = 1000) -> outside.AuthorizePayment:

@@ -128,7 +128,7 @@ def _find_stuck(views: Sequence[OrderView], policy: Policy, missing: FindMissing
 
 def _explain_stuck(view: OrderView, policy: Policy) -> StuckOrder:
     """Explain why an order is stuck: it has no next step, or all its jobs were discarded."""
-    discarded = sorted(str(job.key) for job in processes.react(view, policy))
+    discarded = sorted(str(job.key) for job in processes.react(view, policy) if job.key[1:] in view.process.discarded)
     if not discarded:
         return StuckOrder(order_id=view.order_id, why="the order is open but has no next step")
     reason = f"the dead letter of {', '.join(discarded)} was discarded: {recovery_commands(view)}"

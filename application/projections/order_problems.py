@@ -30,7 +30,7 @@ ROUTINE_EVENTS = frozenset(
         *(orders.OrderPlaced, orders.RiskAssessed, orders.FulfillmentPlanned, orders.OrderClosed, DelayEmailPrepared),
         *(payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured),
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
-        *(payments.PaymentSyncRequested, payments.PaymentSynced),
+        *(payments.PaymentSyncRequested, payments.PaymentSynced, payments.AuthorizationExpiryEstimated),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.ParcelPacked, parcels.ParcelUnpacked, parcels.ReadyForPickup),
         *(ParcelReported, CommentAdded),

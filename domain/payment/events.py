@@ -97,6 +97,33 @@ class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
         return "the authorization can no longer be used; a new one is needed"
 
 
+class AuthorizationExpiryEstimated(BasePaymentEvent, frozen=True, kw_only=True):
+    """The provider reports no expiry for the authorization. This estimate replaces the recorded time.
+
+    Parcels ship under such an authorization until the provider reports that it has ended.
+    """
+
+    LEDGER = None
+
+    expires_at: datetime
+    at: datetime
+
+    def summary(self) -> str:
+        return f"the authorization is expected to last until {format_time(self.expires_at)}"
+
+
+class AuthorizationExpiryWarned(BasePaymentEvent, frozen=True, kw_only=True):
+    """An authorization that cannot be renewed expires soon, and some goods have not shipped. It is still usable."""
+
+    LEDGER = None
+
+    expires_at: datetime
+    at: datetime
+
+    def summary(self) -> str:
+        return f"the authorization cannot be renewed after {format_time(self.expires_at)}"
+
+
 class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
     """The gateway declined the authorization. A soft decline can be retried with the same payment method."""
 
@@ -609,6 +636,8 @@ PaymentEvent = (
     AuthorizationStarted
     | Authorized
     | AuthorizationExpiring
+    | AuthorizationExpiryEstimated
+    | AuthorizationExpiryWarned
     | AuthorizationDeclined
     | CaptureStarted
     | Captured

@@ -39,6 +39,13 @@ def differences(order_id: str, payment: Payment, state: PaymentState, now: datet
     yield from _fraud_alerts(payment, state, now)
 
 
+def expiry_estimates(payment: Payment, state: PaymentState, now: datetime) -> Iterator[events.PaymentEvent]:
+    """Yield the estimated expiry of the current authorization, unless it is already recorded as an estimate."""
+    is_recorded = payment.expiry_estimated and payment.expires_at == state.estimated_expiry
+    if state.estimated_expiry and state.reference == payment.reference and payment.holds_money() and not is_recorded:
+        yield events.AuthorizationExpiryEstimated(expires_at=state.estimated_expiry, at=now)
+
+
 def _fraud_alerts(payment: Payment, state: PaymentState, now: datetime) -> Iterator[events.PaymentEvent]:
     """Open and close alerts as the provider lists them. A review that it no longer lists has ended."""
     for alert in state.fraud_alerts:

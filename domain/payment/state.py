@@ -217,6 +217,8 @@ class Payment(Struct, frozen=True, kw_only=True):
     reference: str | None = None  # its ID at the gateway
     authorized_at: datetime | None = None
     expires_at: datetime | None = None
+    expiry_estimated: bool = False  # a sync has shown that the provider does not report `expires_at`
+    expiry_warned: bool = False  # staff were warned of this `expires_at`
     one_capture: bool = False  # it allows only one capture
     one_use: bool = False  # the payment method cannot be authorized again
     taken: str = ""  # the capture reference, if it is a prepayment
@@ -420,6 +422,10 @@ def evolve(payment: Payment, event: events.PaymentEvent) -> Payment:  # noqa: C9
             return replace(payment, open=None, declined=event.kind, decline_codes=codes)
         case events.AuthorizationExpiring():
             return replace(payment, lapsed=True, declined=None)  # a new attempt follows
+        case events.AuthorizationExpiryEstimated():
+            return replace(payment, expires_at=event.expires_at, expiry_estimated=True, expiry_warned=False)
+        case events.AuthorizationExpiryWarned():
+            return replace(payment, expiry_warned=True)
         case events.CaptureFailed():
             failed = {**payment.capture_failed, event.fulfillment_id: event.code}
             return replace(payment, open=None, capture_failed=failed)
@@ -552,6 +558,8 @@ def _apply_authorized(payment: Payment, event: events.Authorized) -> Payment:
         reference=event.reference,
         authorized_at=event.at,
         expires_at=event.expires_at,
+        expiry_estimated=False,
+        expiry_warned=False,
         void_failed=None,
     )
 

@@ -11,6 +11,7 @@ from orderwright.domain.process.core.order_view import LocalJobKey, OrderView
 from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps.progress import awaits_signal
+from orderwright.domain.process.payments.expiry import warning_timer
 from orderwright.domain.process.scheduling import desired_jobs
 from orderwright.domain.process.steps.definitions import DEFINITIONS
 
@@ -51,7 +52,8 @@ def is_stuck(view: OrderView, policy: Policy) -> bool:
     """
     if view.order.placed is None or view.order.closed or view.order.holds or awaits_signal(view):
         return False
-    return all(_local_key(job.key) in view.process.discarded for job in react(view, policy))
+    keys = {job.key for job in react(view, policy)} - {warning_timer(view)}  # a warning does not advance the order
+    return all(_local_key(key) in view.process.discarded for key in keys)
 
 
 def _runs_while_blocked(view: OrderView, key: JobKey) -> bool:

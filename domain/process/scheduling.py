@@ -34,8 +34,9 @@ from orderwright.domain.process.core.pending_calls import is_open
 from orderwright.domain.process.core.processing_settings import Policy
 from orderwright.domain.process.custom_steps import progress
 from orderwright.domain.process.edits import rules as edits
-from orderwright.domain.process.payments import timing
+from orderwright.domain.process.payments import expiry, timing
 from orderwright.domain.process.payments.balance import refunds_due
+from orderwright.domain.process.payments.capture_amounts import parcel_value
 from orderwright.domain.process.payments.fraud_alerts import capture_awaits_review
 from orderwright.domain.process.payments.refunds import unsent_refund_jobs
 from orderwright.domain.process.recovery.lost_shipments import unrecorded_parcels
@@ -64,7 +65,7 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
     - A payment made at checkout is always fetched from the payment provider before the order closes, so that it can be
       voided or refunded.
     - Payment operations run one at a time: captures first, then refunds, then the void of the unused authorization.
-    - During a fraud review, a capture waits until shortly before the authorization expires.
+    - During a fraud review, a capture waits until a day before the authorization expires.
     - While an order waits for its current status from the payment provider, no step starts that moves money or goods.
     - After a database restore, an order waits until it has been compared with the providers.
     """
@@ -81,6 +82,8 @@ def desired_jobs(view: OrderView, policy: Policy) -> frozenset[DesiredJob]:
             *_close_jobs(view, policy),
         )
     )
+    if warning_due := expiry.warning_due(view, policy):
+        jobs |= {DesiredJob(expiry.warning_timer(view), warning_due)}
     if view.returns.by_number:
         jobs = jobs.union(_return_label_jobs(view))
     if view.process.custom_steps.planned and not progress.are_all_done(view):
@@ -167,8 +170,9 @@ def _payment_jobs(view: OrderView, policy: Policy) -> Iterator[DesiredJob]:
         yield _job(view, Step(payment.open.operation), part, payment.open.ordinal)
         return
     for number in timing.to_capture(view):
-        if timing.capture_awaits_last_parcel(view) or capture_awaits_review(view):
-            due = payment.last_call(policy.authorization_margin)
+        must_wait = timing.capture_awaits_last_parcel(view) or capture_awaits_review(view)
+        if must_wait and parcel_value(view, number).amount:  # a free parcel is no reason to end the authorization
+            due = expiry.capture_due(view, policy)
             yield _job(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
             break  # refunds need not wait for the timer
         ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1

@@ -19,6 +19,7 @@ from orderwright.infrastructure.gateways.missing_settings import missing_setting
 from orderwright.infrastructure.gateways.provider import AdapterContext, PaymentFeatures, ProductNames
 
 if TYPE_CHECKING:
+    from orderwright.application.conformance.payment import PaymentSandbox
     from orderwright.application.engine.wakeups import SendWakeUps
     from orderwright.application.ports.health_queries import ServiceHealth, SimulatedServices
     from orderwright.application.ports.shipping_labels import CarrierShipments
@@ -153,6 +154,10 @@ class Gateway:
         from orderwright.infrastructure.gateways.health import health_error
 
         return health_error(self._settings.gateway_url or "", headers=auth_headers(self._settings))
+
+    def payment_sandbox(self) -> "PaymentSandbox | None":
+        """Return the payment provider's additions to `services check`, if it has any."""
+        return self.payment_features.sandbox(AdapterContext(self._settings, self._exit_stack))
 
     def payment_listing(self, bindings: PaymentBindings) -> "PaymentListing":
         """Return read access to the payments at a provider that lists them. Raises `Misconfigured`."""

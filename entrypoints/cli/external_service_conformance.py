@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 app = group("services", "Test a custom external service, such as a carrier, or print the API that it must implement.")
 
 Name = Literal["payment", "carrier", "warehouse", "mail", "risk"]
+_TEST_TOKEN = "tok_visa"  # noqa: S105 - a test card
 
 
 @command(app, "check", data=True, settings=GATEWAY_OPTIONS)
@@ -46,7 +47,7 @@ def check(  # noqa: PLR0913 - one parameter per option
             "it is in test mode",
         ),
     ] = False,
-    token: Annotated[str, typer.Option(help="payment token to use for testing an approved payment")] = "tok_visa",  # noqa: S107 - test card
+    token: Annotated[str, typer.Option(help="payment token to use for testing an approved payment")] = _TEST_TOKEN,
     declined: Annotated[str, typer.Option(help="payment token to use for testing a declined payment")] = "",
     currency: Annotated[
         str, typer.Option(help="currency to use when testing a payment service or a risk service")
@@ -65,6 +66,9 @@ def check(  # noqa: PLR0913 - one parameter per option
     """Send test requests to a service and report which of the required guarantees it meets.
 
     The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
+
+    With a Stripe test key, it saves a test card, pays for an order in two parcels, and reports whether the account has
+    multicapture.
     """
     from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
     from orderwright.application.conformance.carrier import allowed_rates_check
@@ -78,6 +82,11 @@ def check(  # noqa: PLR0913 - one parameter per option
         adapters = runtime.gateway.of_warehouse(warehouse) if warehouse else runtime.gateway
         gateway = adapters.single_service(name)
         _require_test_mode(adapters.mode(name), is_test=sandbox)
+        checks = list(CHECKS[name])
+        if name == "payment" and (account := adapters.payment_sandbox()):
+            checks += account.checks()
+            if token == _TEST_TOKEN:
+                token = account.test_token()
         origin, sender = next(iter(cli.settings.ship_from.items()), ("MAIN", None))
         runner = CheckRunner(
             service=gateway,
@@ -94,7 +103,6 @@ def check(  # noqa: PLR0913 - one parameter per option
             ship_to=sender.address() if sender and name == "carrier" else TEST_ADDRESS,  # real and domestic
             timeout_s=timeout,
         )
-        checks = list(CHECKS[name])
         if name == "carrier" and hasattr(gateway.carrier, "unmatched_rates"):
             checks.append(allowed_rates_check(gateway.unmatched_rates))
         results, printed = tee(run_checks(checks, runner))  # each result is printed as soon as its check ends
@@ -131,9 +139,8 @@ def _require_test_mode(mode: str, *, is_test: bool) -> None:
 def _print_results(results: Iterable["CheckResult"]) -> None:
     """Print each result as it arrives, followed by its details."""
     for result in results:
-        reasons = (
-            {"expected": result.expected, "actual": result.came} if result.state == "fail" else {"reason": result.came}
-        )
+        label = {"ok": "found", "fail": "actual", "skip": "reason"}[result.state]
+        reasons = {"expected": result.expected, label: result.came}
         lines = [f"{result.state:<6}{result.promise}"]
         lines += [f"      {name + ':':<10}{text}" for name, text in reasons.items() if text]
         sys.stdout.write("".join(cell(line) + "\n" for line in lines))

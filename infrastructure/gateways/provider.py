@@ -20,6 +20,7 @@ from orderwright.domain.values import Money
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from orderwright.application.conformance.payment import PaymentSandbox
     from orderwright.application.ports.alerts import AlertMailer
     from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
@@ -68,6 +69,7 @@ class PaymentFeatures(Struct, frozen=True, kw_only=True):
     - `validate`: raises `CommandRefused` if the provider cannot charge an amount to a payment token.
     - `listing`: builds read access to the account's payments, which works only if `has_credentials`.
     - `read_export`: reads a file from the provider's dashboard, or returns None if the file has another format.
+    - `sandbox`: builds the provider's additions to `services check`.
     """
 
     has_gateway: bool = True
@@ -81,6 +83,7 @@ class PaymentFeatures(Struct, frozen=True, kw_only=True):
     listing: "Callable[[AdapterContext], PaymentListing] | None" = None
     has_credentials: Callable[[Settings], bool] = lambda _settings: True
     read_export: "Callable[[Path], Iterator[ExportedPayment] | None]" = lambda _file: None
+    sandbox: "Callable[[AdapterContext], PaymentSandbox | None]" = lambda _context: None
 
 
 class WebhookReader(Struct, frozen=True):

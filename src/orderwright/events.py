@@ -85,6 +85,8 @@ from orderwright.domain.order.events import ShippingAddressChanged as ShippingAd
 from orderwright.domain.order.events import ShippingPolicy as ShippingPolicy
 from orderwright.domain.payment.events import AuthorizationDeclined as AuthorizationDeclined
 from orderwright.domain.payment.events import AuthorizationExpiring as AuthorizationExpiring
+from orderwright.domain.payment.events import AuthorizationExpiryEstimated as AuthorizationExpiryEstimated
+from orderwright.domain.payment.events import AuthorizationExpiryWarned as AuthorizationExpiryWarned
 from orderwright.domain.payment.events import AuthorizationStarted as AuthorizationStarted
 from orderwright.domain.payment.events import Authorized as Authorized
 from orderwright.domain.payment.events import Captured as Captured

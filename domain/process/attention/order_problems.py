@@ -25,6 +25,7 @@ from orderwright.domain.process.edits import attention as edits
 from orderwright.domain.process.orders import attention as orders
 from orderwright.domain.process.payments import attention as payments
 from orderwright.domain.process.payments.capture_amounts import parcel_value
+from orderwright.domain.process.payments.expiry import expiry_items
 from orderwright.domain.process.payments.money_owed import money_owed
 from orderwright.domain.process.payments.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.process.returns import attention as returns
@@ -68,6 +69,7 @@ def order_rules() -> tuple[Rule, ...]:
         payments.shortfall_items,
         payments.dispute_items,
         payments.payment_check_items,
+        expiry_items,
         payments.failed_dispute_refund_items,
         payments.refund_after_appeal_items,
         payments.refund_paid_twice_items,

@@ -3,9 +3,8 @@
 from collections.abc import Sequence
 
 from orderwright.domain import order as orders
-from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process.core.context import Context, StepResult, after, cancel_unshipped, on_order, on_payment
+from orderwright.domain.process.core.context import Context, StepResult, after, cancel_unshipped, on_order
 from orderwright.domain.process.core.jobs import AUTHORIZATION, EDIT, SURPLUS, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.warehouse_selection import Warehouse
@@ -13,6 +12,7 @@ from orderwright.domain.process.custom_steps.progress import FIRST_TIMER_PART
 from orderwright.domain.process.custom_steps.steps import time_out
 from orderwright.domain.process.edits.goods import stock_to_edit
 from orderwright.domain.process.edits.steps import finish_edit
+from orderwright.domain.process.payments import expiry
 from orderwright.domain.process.payments.amount_due import release_if_nothing_due
 from orderwright.domain.process.shipping.surplus import accept_owed
 from orderwright.domain.process.stock.allocation import backordered_stock, end_plans
@@ -41,7 +41,7 @@ def begin_expire(view: OrderView, key: JobKey, context: Context) -> StepResult:
     if key.part >= FIRST_TIMER_PART:
         return time_out(view, key, context)
     if key.part == AUTHORIZATION:
-        return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
+        return expiry.run_timer(view, key, context)
     expired = next((hold for hold in view.order.holds.values() if hold.ordinal == key.ordinal), None)
     if expired is None:
         return StepResult()

@@ -25,6 +25,7 @@ from orderwright.domain.process.core.order_view import OrderView, extend
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
 from orderwright.domain.process.custom_steps import steps as custom_steps
 from orderwright.domain.process.payments import capture_amounts
+from orderwright.domain.process.payments.expiry import end_if_unusable
 from orderwright.domain.process.payments.refunds import approve_due_refunds
 from orderwright.domain.process.payments.sync import request_sync
 from orderwright.domain.process.payments.timing import awaits_capture, ended_unseen, first_authorization_due, to_capture
@@ -209,28 +210,14 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     return on_order(view, PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until))
 
 
-def expires_too_soon(view: OrderView, context: Context) -> bool:
-    """Return whether the authorization would be unusable by the time a parcel shipped now is captured.
-
-    With a single-capture gateway, it is unusable after the first capture.
-    """
-    payment = view.payment
-    if payment.taken:  # a prepayment does not expire
-        return False
-    if payment.remainder() > 0 and payment.drawn_on and (payment.one_capture or context.policy.one_capture):
-        return True
-    deadline = payment.last_call(context.policy.authorization_margin)
-    return deadline is not None and context.now >= deadline
-
-
 def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
     """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
 
     The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
     process manager does not know that their parcels must wait.
     """
-    if expires_too_soon(view, context):
-        changes = on_payment(view, payments.RecordExpiring(at=context.now))
+    changes = end_if_unusable(view, context)
+    if changes is not None:
         return StepResult(changes=changes, again_after=None if changes else _payment_poll_delay(view, context))
     needs_capture = view.payment.remainder() > 0 and not view.payment.taken
     if context.policy.one_capture and needs_capture and awaits_capture(view):
@@ -345,7 +332,7 @@ def conclude_capture(view: OrderView, key: JobKey, response: outside.Answer, con
 def _expiry_note(view: OrderView, now: datetime) -> str:
     """Return a note for the operator if the authorization has expired, because retrying the capture cannot succeed."""
     expires_at = view.payment.expires_at
-    if expires_at is None or now < expires_at:
+    if expires_at is None or view.payment.expiry_estimated or now < expires_at:
         return ""
     return (
         f": the authorization expired at {expires_at:%Y-%m-%d %H:%M} UTC and the goods have shipped; "

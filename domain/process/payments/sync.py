@@ -15,7 +15,7 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
-from orderwright.domain.payment.provider_comparison import differences
+from orderwright.domain.payment.provider_comparison import differences, expiry_estimates
 from orderwright.domain.payment.state import APPROVED
 from orderwright.domain.payment.surcharge import capture_without_call
 from orderwright.domain.process.core.context import Changes, Context, StepResult, on_order, on_payment
@@ -90,7 +90,7 @@ def compare(view: OrderView, states: Mapping[str, outside.PaymentState], now: da
     view = extend(view, stream, events)
     states = {token: state for token, state in states.items() if not _is_being_charged(view, token, state)}
     for state in states.values():
-        found = list(differences(view.order_id, view.payment, state, now))
+        found = [*expiry_estimates(view.payment, state, now), *differences(view.order_id, view.payment, state, now)]
         view = extend(view, stream, found)
         events += found
     # While an operation is pending, keep the earlier list of unused payments. Another sync follows its result.

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import outside
-from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.bundles import rest_of_bundles
 from orderwright.domain.errors import CommandRefused
@@ -26,7 +25,6 @@ from orderwright.domain.process.core.context import (
     after,
     on_fulfillment,
     on_order,
-    on_payment,
     on_stock,
     release,
     with_hold,
@@ -34,7 +32,8 @@ from orderwright.domain.process.core.context import (
 from orderwright.domain.process.core.jobs import LIST_RECHECK, JobKey
 from orderwright.domain.process.core.order_view import OrderView
 from orderwright.domain.process.core.pending_calls import external_call, idempotency_key, unexpected_response
-from orderwright.domain.process.payments.steps import defer_until_payable, expires_too_soon
+from orderwright.domain.process.payments.expiry import end_if_unusable
+from orderwright.domain.process.payments.steps import defer_until_payable
 from orderwright.domain.process.shipping.departures import pickup_reference, record_shipped, require_parcel
 from orderwright.domain.process.shipping.tracking import tracking_interval
 from orderwright.domain.process.stock.allocation import next_warehouse, withdraw_parcel
@@ -148,10 +147,8 @@ def _can_route_again(view: OrderView, number: int, context: Context) -> bool:
 def begin_ship(view: OrderView, key: JobKey, context: Context) -> StepResult:
     """Replace an expiring authorization, or poll the warehouse service. Manual shipments are reported by staff."""
     parcel = view.fulfillments[key.part]
-    if expires_too_soon(view, context):
-        changes = on_payment(view, payments.RecordExpiring(at=context.now))
-        if changes:
-            return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
+    if changes := end_if_unusable(view, context):
+        return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
     if parcel.pick:
         return StepResult(request=outside.FollowPick(reference=parcel.pick, service_name=parcel.service_name()))
     return StepResult(again_after=LIST_RECHECK)

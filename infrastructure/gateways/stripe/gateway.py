@@ -14,6 +14,7 @@ from orderwright.infrastructure.gateways.stripe.client import Client, KeyRefused
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
 from orderwright.infrastructure.gateways.stripe.payment_listing import StripePaymentListing
+from orderwright.infrastructure.gateways.stripe.sandbox import StripeSandbox
 
 API = "https://api.stripe.com"
 _REQUIRED_READS = {
@@ -40,6 +41,7 @@ class StripeGateway:
         self._client = client
         self._now = now
         self.listing = StripePaymentListing(client)
+        self.sandbox = StripeSandbox(client, now, multicapture=multicapture)
         self._authorizer = Authorizer(client, now, multicapture=multicapture)
 
     def authorize(self, request: outside.AuthorizePayment) -> Authorization:

@@ -9,7 +9,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
+from orderwright.infrastructure.gateways.stripe.objects import Charge, Intent, Problem
 
 Authorization = outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending
 
@@ -17,8 +17,9 @@ AWAITING_CUSTOMER = frozenset({"requires_payment_method", "requires_confirmation
 CHECKOUT_TIMEOUT = timedelta(hours=1)
 """How long a customer has to complete a payment started at checkout."""
 _CHECKOUT_POLL_INTERVAL, _PROCESSING_POLL_INTERVAL = timedelta(minutes=1), timedelta(hours=1)
-DEFAULT_AUTHORIZATION_LIFETIME = timedelta(days=7)
-"""Assumed authorization lifetime for non-card methods, which report no expiry. None is known to be shorter."""
+_LIFETIME_DAYS = {"affirm": (30,), "afterpay_clearpay": (13,), "cashapp": (7,), "klarna": (28,), "paypal": (10, 20)}
+"""Only cards report their expiry. Stripe tries to extend PayPal's once (/payments/place-a-hold-on-a-payment-method)."""
+_DEFAULT_LIFETIME_DAYS = (7,)
 _IS_HARD_BY_ADVICE = {"do_not_try_again": True, "confirm_card_data": True, "try_again_later": False}
 _HARD_DECLINE_CODES = frozenset(
     {
@@ -42,7 +43,7 @@ _HARD_DECLINE_CODES = frozenset(
 def to_authorization(intent: Intent, request: outside.AuthorizePayment, now: datetime) -> Authorization:
     match intent.status:
         case "requires_capture":
-            return _verify_authorization(intent, request)
+            return _verify_authorization(intent, request, now)
         case "succeeded":  # already captured; the domain handles an amount mismatch
             amount = from_stripe(intent.amount_received, intent.currency)
             charge = intent.latest_charge
@@ -85,8 +86,26 @@ def has_expired(intent: Intent, now: datetime) -> bool:
     return released and now.timestamp() >= charge.card.capture_before
 
 
+def estimated_expiry(intent: Intent, now: datetime) -> datetime | None:
+    """Return the expected end of an open authorization, or None if it has ended or Stripe reports its expiry."""
+    charge = intent.latest_charge
+    if intent.status != "requires_capture" or charge is None or charge.card.capture_before:
+        return None
+    return _expiry(charge, now)
+
+
+def _expiry(charge: Charge, now: datetime) -> datetime:
+    """Return the reported or estimated expiry of an authorization that is still open at `now`."""
+    if charge.card.capture_before:
+        return datetime.fromtimestamp(charge.card.capture_before, UTC)
+    method = charge.payment_method_details.type if charge.payment_method_details else ""
+    created_at = datetime.fromtimestamp(charge.created, UTC)
+    ends = [created_at + timedelta(days=days) for days in _LIFETIME_DAYS.get(method, _DEFAULT_LIFETIME_DAYS)]
+    return next((end for end in ends if end > now), ends[-1])
+
+
 def _verify_authorization(
-    intent: Intent, request: outside.AuthorizePayment
+    intent: Intent, request: outside.AuthorizePayment, now: datetime
 ) -> outside.PaymentAuthorized | outside.PaymentDeclined:
     available = from_stripe(intent.amount_capturable, intent.currency)
     if intent.currency.upper() != request.amount.currency:
@@ -99,14 +118,10 @@ def _verify_authorization(
     charge = intent.latest_charge
     if charge is None:
         raise Poison(f"Stripe reports {intent.id} as authorized, but it has no charge")
-    capture_before = charge.card.capture_before
-    created_at = datetime.fromtimestamp(charge.created, UTC)
     return outside.PaymentAuthorized(
         reference=intent.id,
         amount=request.amount,
-        expires_at=datetime.fromtimestamp(capture_before, UTC)
-        if capture_before
-        else created_at + DEFAULT_AUTHORIZATION_LIFETIME,
+        expires_at=_expiry(charge, now),
         one_capture=not charge.supports_multicapture,
         needs_sync=bool(intent.review),
     )

@@ -10,6 +10,7 @@ Two orders must never use the same payment. Orderwright enforces this rule in it
 and update metadata in one atomic operation.
 """
 
+import re
 from collections.abc import Mapping
 from hashlib import sha256
 
@@ -34,6 +35,7 @@ EXPECTED = "orderwright_expected_by"
 """The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""
 
 ANOTHER_ORDER = "payment_of_another_order"
+_CHECK_KEY = re.compile(r"check-[0-9a-f]{32}[:+]")  # see `CheckRunner.new_order_id`
 
 
 def to_stripe_key(key: str) -> str:
@@ -73,8 +75,10 @@ class Installation:
         return metadata.get(KEY) == key and metadata.get(INSTALLATION, "") in own_ids
 
     def is_foreign(self, metadata: Mapping[str, str]) -> bool:
-        """Return whether another installation tagged the object. Tags from earlier releases have no ID."""
-        return metadata.get(INSTALLATION, self._record.id) != self._record.id
+        """Return whether another installation or `services check` tagged the object. Earlier releases set no ID."""
+        if INSTALLATION in metadata:
+            return metadata[INSTALLATION] != self._record.id
+        return self.bindings is not None and bool(_CHECK_KEY.match(metadata.get(KEY, "")))
 
     def claim(self, object_id: str, metadata: Mapping[str, str], order_id: str) -> bool:
         """Bind a PaymentIntent or Checkout Session to the order if it is free. Return whether the order owns it."""

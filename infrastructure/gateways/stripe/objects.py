@@ -171,7 +171,7 @@ class FraudWarning(Resource):
 
 
 class Refund(Resource):
-    status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"] | None
+    status: Code | None
     amount: Amount
     currency: Code
     created: Timestamp = 0

@@ -16,7 +16,7 @@ from orderwright.domain.outside import DisputeState, FraudAlertState, PaymentSta
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, KeyRefused, intent_path
-from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, has_expired
+from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER, estimated_expiry, has_expired
 from orderwright.infrastructure.gateways.stripe.objects import (
     Dispute,
     FraudWarning,
@@ -62,6 +62,7 @@ def read(client: Client, order_id: str, reference: str, now: datetime) -> Paymen
         refunds=tuple(map(_refund, refunds)),
         disputes=tuple(_dispute(dispute, refunds) for dispute in disputes),
         fraud_alerts=(*_review_of(client, intent), *warnings_of(client, intent)),
+        estimated_expiry=estimated_expiry(intent, now),
     )
 
 

@@ -120,6 +120,7 @@ STRIPE: Provider = Provider(
         listing=lambda context: _build(context).listing,
         has_credentials=lambda settings: bool(settings.stripe_secret_key),
         read_export=_read_export,
+        sandbox=lambda context: _build(context).sandbox,
     ),
     webhooks=ProviderWebhooks(secret_setting="stripe_webhook_secret", source=_webhook_source, reader=_webhook_reader),  # noqa: S106 - a setting's name
 )

@@ -184,15 +184,11 @@ def _void_outcome(intent: Intent) -> PaymentVoided | Refused | None:
 
 
 def _refund_outcome(stripe_refund: Refund) -> PaymentRefunded | Refused | Pending:
-    match stripe_refund.status:
-        case "succeeded":
-            return PaymentRefunded(
-                reference=stripe_refund.id, amount=from_stripe(stripe_refund.amount, stripe_refund.currency)
-            )
-        case "pending" | "requires_action" | None:
-            return Pending(reference=stripe_refund.id, after=_REFUND_POLL_INTERVAL)
-        case "failed" | "canceled":
-            return Refused(code=stripe_refund.failure)
+    if stripe_refund.failure:
+        return Refused(code=stripe_refund.failure)
+    if stripe_refund.status != "succeeded":
+        return Pending(reference=stripe_refund.id, after=_REFUND_POLL_INTERVAL)
+    return PaymentRefunded(reference=stripe_refund.id, amount=from_stripe(stripe_refund.amount, stripe_refund.currency))
 
 
 def _to_rejection(problem: Problem) -> Refused:

@@ -162,6 +162,8 @@ SHAPES: dict[str, dict[str, Any]] = {
     "OutcomeCorrected": OUTCOME,
     "AuthorizationStarted": {**INTENT, "amount": MONEY},
     "Authorized": {**PAID, "reference": "text", "expires_at": "timestamp"},
+    "AuthorizationExpiryEstimated": {"expires_at": "timestamp", "at": "timestamp"},
+    "AuthorizationExpiryWarned": {"expires_at": "timestamp", "at": "timestamp"},
     "AuthorizationExpiring": {"at": "timestamp"},
     "AuthorizationDeclined": {**FAILURE, "kind": {"hard", "soft"}},
     "CaptureStarted": {**INTENT, "fulfillment_id": "capture", "amount": MONEY},

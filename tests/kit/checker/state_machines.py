@@ -109,7 +109,7 @@ _IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
 _ALWAYS_LEGAL = (
     *("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided", "PaymentKeysReserved"),
     *("PaymentSyncRequested", "PaymentSynced", "CapturedExternally", "RefundedExternally", "ExternalRefundFailed"),
-    *("FraudAlertOpened", "FraudAlertClosed"),
+    *("FraudAlertOpened", "FraudAlertClosed", "AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
 )
 _FULFILLMENT = """
     new          FulfillmentCreated     created

@@ -84,6 +84,8 @@ def test_a_new_server_ships_its_first_order(tmp_path):
         link = link_in_shipping_email(sandbox)
         assert "Blue cup" in shell(f"curl --fail -sS --location {link}")
         await_that(lambda: captured(sandbox, payment) == 2480, within_s=30, interval_s=0.3)
+        report = shell(GUIDE.span(f"{ORDERWRIGHT} services check payment"))
+        assert report.rstrip().endswith("your checkout must not request it"), "init has turned multicapture off"
         shell(GUIDE.span(f"{ORDERWRIGHT} reconcile"))
         assert shell("curl -sS -o /dev/null -w '%{http_code}' https://orders.shop.example/sign-in") == "404"
         assert written_directories(sandbox) <= {"/var/lib/orderwright"}

@@ -12,6 +12,7 @@ IGNORED = {
     *("ShopOrderRead", "ShopRefundRecorded", "ParcelReported", "ShopConflictDetected"),
     *("RecoveryRequested", "RecoveryChecked", "PaymentKeysReserved", "CommentAdded", "ServiceMessageReceived"),
     *(event.__name__ for event in (*get_args(ReturnEvent), *get_args(CustomStepEvent))),
+    *("AuthorizationExpiryEstimated", "AuthorizationExpiryWarned"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *(
         "CaptureStarted",

@@ -48,10 +48,10 @@ def test_shipped_parcel_is_captured_before_expiry_and_the_rest_follows_cancel_un
     shop = single_use_shop(cancel_unpaid=cancel_unpaid)
     place(shop)
     shop.run_until_idle()
-    shop.wait(6 * 24)
+    shop.wait(6 * 24 - 1)
     shop.run_until_idle()
     assert captures(shop) == [], "the authorization is still valid"
-    shop.wait(24 - 1)
+    shop.wait(1)
     shop.run_until_idle()
     assert captures(shop) == [(3499, False)]
     receive_stock(shop, CUPS_NORTH, 3)
